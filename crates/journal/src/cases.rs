@@ -10,6 +10,14 @@
     reason = "a suite of tests; it is only compiled for them"
 )]
 
+/// Asserts that a value matches a pattern, and shows the value if it doesn't.
+macro_rules! assert_matches {
+    ($value:expr, $pattern:pat $(if $guard:expr)?) => {{
+        let value = &$value;
+        assert!(matches!(value, $pattern $(if $guard)?), "{value:?}");
+    }};
+}
+
 mod batches;
 mod claims;
 mod ends;
@@ -26,43 +34,32 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::{OnceCell, watch};
 
 use super::{
-    Appended, End, Ended, FetchLimit, Items, Journal, Local, Parts, Source, Subscription, Tally,
+    AppendError, Appended, Claim, End, Ended, FetchLimit, Items, Journal, Local, Parts, Source,
+    Subscription, Tally,
     facts::{FactSource, Facts},
     port::Log,
 };
 use crate::subscriber;
 use base::{
-    Epoch, Event, Holder, IngestorUid, Key, KeyHash, Millis, Origin, PayloadDigest, Position,
-    Record, RecordId,
+    Epoch, Event, Holder, IngestorUid, Key, KeyHash, Origin, PayloadDigest, Record, RecordId,
+    SpecDigest, testing::clock::ManualClock, time::Clock as _, with_defaults,
 };
-use base::{SpecDigest, testing::clock::ManualClock};
 
-/// Limits of a journal under test, which a case may lower to reach them quickly.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// Maximum size of the whole journal on disk, in bytes.
-    pub total_bytes: u64,
-    /// Maximum size of one Ingestor's events that no core has finished yet, in bytes.
-    pub share_bytes: u64,
-    /// Maximum size of one stored event, in bytes.
-    pub record_bytes: usize,
-    /// Maximum number of idempotency keys that the journal remembers, over all Ingestors.
-    pub keys: usize,
-    pub keys_per_ingestor: usize,
-    /// Maximum size of all dead letters together, in bytes.
-    pub letter_bytes: u64,
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self {
-            total_bytes: 64 << 20,
-            share_bytes: 16 << 20,
-            record_bytes: 1 << 20,
-            keys: 1000,
-            keys_per_ingestor: 250,
-            letter_bytes: 1 << 20,
-        }
+with_defaults! {
+    /// Limits of a journal under test, which a case may lower to reach them quickly.
+    #[derive(Clone, Copy, Debug)]
+    pub struct Limits {
+        /// Maximum size of the whole journal on disk, in bytes.
+        pub total_bytes: u64 = 64 << 20,
+        /// Maximum size of one Ingestor's events that no core has finished yet, in bytes.
+        pub share_bytes: u64 = 16 << 20,
+        /// Maximum size of one stored event, in bytes.
+        pub record_bytes: usize = 1 << 20,
+        /// Maximum number of idempotency keys that the journal remembers, over all Ingestors.
+        pub keys: usize = 1000,
+        pub keys_per_ingestor: usize = 250,
+        /// Maximum size of all dead letters together, in bytes.
+        pub letter_bytes: u64 = 1 << 20,
     }
 }
 
@@ -83,24 +80,21 @@ pub trait Storage: Send + Sync + fmt::Debug {
         Box::pin(async move { Arc::new(source) as Arc<dyn Source> })
     }
 
-    /// Returns whether cores reach the journal under test over a network. If so, they can't tell a closed journal
-    /// from one that is unreachable for a while, and the test cases expect the error `Unreachable` instead of
-    /// `Closing`.
+    /// Returns whether cores reach the journal over a network. They then can't tell a closed journal from one that is
+    /// unreachable for a while, and the cases expect the error `Unreachable` instead of `Closing`.
     fn is_remote(&self) -> bool {
         false
     }
 }
 
-/// Like [`Storage`], which opens a journal under test and cuts its power, but for a [`Log`] alone. That is the part
-/// of a journal that stores events and gives them to cores.
+/// Like [`Storage`], but for a [`Log`] alone.
 pub trait LogStorage: Send + Sync + fmt::Debug {
     fn open(&self, limits: Limits) -> Arc<dyn Log>;
     fn cut_power(&self);
     fn clock(&self) -> &ManualClock;
 }
 
-/// Storage on which a test case runs: that of a complete journal, or that of a bare [`Log`], which only stores
-/// events and gives them to cores. A complete journal also has event counts and dead letters.
+/// Storage on which a case runs: that of a complete journal, or that of a bare [`Log`].
 #[derive(Clone, Copy, Debug)]
 enum Subject<'a> {
     Journal(&'a dyn Storage),
@@ -160,8 +154,7 @@ impl FactSource for Nothing {
 pub type Case = for<'a> fn(&'a dyn Storage) -> BoxFuture<'a, ()>;
 pub type LogCase = for<'a> fn(&'a dyn LogStorage) -> BoxFuture<'a, ()>;
 
-/// Builds a table of test cases, each with its name. `$subject` says whether a case tests a whole journal or only its
-/// [`Log`], the part that stores events and gives them to cores.
+/// Builds a table of named test cases. `$subject` says whether they test a whole journal or only its [`Log`].
 macro_rules! cases {
     ($subject:path: $($module:ident: $($case:ident)*;)*) => {
         &[$($(
@@ -206,21 +199,18 @@ macro_rules! log_cases {
     };
 }
 
-/// Test cases that every implementation of [`Log`] must pass, the part of a journal that stores events and gives
-/// them to cores. If there is a complete journal, its event counts are checked, too.
+/// Test cases that every implementation of [`Log`] must pass.
 pub const LOG: &[(&str, LogCase)] = log_cases!(Subject::Log);
 
 const LOG_OF_A_JOURNAL: &[(&str, Case)] = log_cases!(Subject::Journal);
 
-/// Test cases for the event counts and the disk usage of each Ingestor, which every implementation of
-/// [`Endpoints`](crate::port::Endpoints) must pass.
+/// Test cases that every implementation of [`Endpoints`](crate::port::Endpoints) must pass.
 pub const ENDPOINTS: &[(&str, Case)] = cases! { Subject::Journal:
     ends: an_end_is_counted_once;
     limits: a_full_share_closes_one_ingestor;
 };
 
-/// Test cases for storing events from inside the cluster, which every implementation of
-/// [`Intake`](crate::port::Intake) must pass.
+/// Test cases that every implementation of [`Intake`](crate::port::Intake) must pass.
 pub const INTAKE: &[(&str, Case)] = cases! { Subject::Journal:
     batches:
         events_of_a_source_are_known_when_they_come_again
@@ -256,6 +246,8 @@ const fn concat<const N: usize>(parts: [&[(&'static str, Case)]; 4]) -> [(&'stat
     all
 }
 
+type AppendResult = Result<Appended, AppendError>;
+
 const DAY: Duration = Duration::from_hours(24);
 
 /// A journal under test, with helpers for what most test cases do.
@@ -264,8 +256,7 @@ struct Bench<'a> {
     subject: Subject<'a>,
     limits: Limits,
     log: Option<Arc<dyn Log>>,
-    /// The whole journal. `None`: the case tests only its [`Log`], the part that stores events and gives them to
-    /// cores.
+    /// The whole journal. `None`: the case tests only its [`Log`].
     journal: Option<Arc<dyn Journal>>,
     source: OnceCell<Arc<dyn Source>>,
 }
@@ -319,31 +310,65 @@ impl<'a> Bench<'a> {
         self.source().await.highest_epoch().await.unwrap()
     }
 
-    async fn put_spec(&self, ingestor: &IngestorUid) -> SpecDigest {
-        self.log()
-            .put_spec(ingestor, spec_text(ingestor).into())
-            .await
-            .unwrap()
+    /// Returns the Ingestor `name`, after storing its decision spec.
+    async fn ingestor(&self, name: &str) -> IngestorUid {
+        let ingestor = uid(name);
+        let text = spec_text(&ingestor).into();
+        self.log().put_spec(&ingestor, text).await.unwrap();
+        ingestor
     }
 
     fn event(&self, ingestor: &IngestorUid, body: &str) -> Event {
-        event(ingestor, body, self.subject.clock())
+        Event {
+            ingestor: ingestor.clone(),
+            spec: spec_digest(ingestor),
+            event_id: format!("id-{body:.40}").into(),
+            key: None,
+            payload: PayloadDigest(Sha256::digest(body).into()),
+            accepted_at: self.subject.clock().now(),
+            origin: Origin::Request,
+            traceparent: Some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01".into()),
+            headers: vec![
+                ("x-event".into(), "push".into()),
+                ("x-event".into(), "again".into()),
+            ],
+            query: "a=b&c=".into(),
+            body: Bytes::copy_from_slice(body.as_bytes()),
+        }
+    }
+
+    async fn try_append(&self, ingestor: &IngestorUid, body: &str) -> AppendResult {
+        self.log().append(self.event(ingestor, body)).await
     }
 
     async fn append(&self, ingestor: &IngestorUid, body: &str) -> RecordId {
-        accepted(self.log().append(self.event(ingestor, body)).await.unwrap())
+        accepted(self.try_append(ingestor, body).await)
     }
 
-    /// Appends an event with an idempotency key that is remembered for `window`.
-    async fn append_keyed(
-        &self,
-        ingestor: &IngestorUid,
-        body: &str,
-        key: &str,
-        window: Duration,
-    ) -> Appended {
-        let event = keyed(self.event(ingestor, body), key, window);
-        self.log().append(event).await.unwrap()
+    /// Appends `count` events whose bodies are the Ingestor's name and a number, from 0.
+    async fn append_many(&self, ingestor: &IngestorUid, count: usize) -> Vec<RecordId> {
+        let mut ids = Vec::new();
+        for n in 0..count {
+            ids.push(self.append(ingestor, &format!("{ingestor}{n}")).await);
+        }
+        ids
+    }
+
+    /// Appends events until the journal refuses one. Returns the ids of the others, and the refusal.
+    async fn fill(&self, ingestor: &IngestorUid, body: &str) -> (Vec<RecordId>, AppendError) {
+        let mut ids = Vec::new();
+        loop {
+            match self.try_append(ingestor, body).await {
+                Err(error) => return (ids, error),
+                appended => ids.push(accepted(appended)),
+            }
+        }
+    }
+
+    /// Appends an event with an idempotency key that is remembered for a day.
+    async fn append_keyed(&self, ingestor: &IngestorUid, key: &str) -> AppendResult {
+        let event = keyed(self.event(ingestor, "body"), key, DAY);
+        self.log().append(event).await
     }
 
     /// Opens a subscription to the journal for the core `holder`, which has claimed no buckets with it yet.
@@ -358,13 +383,11 @@ impl<'a> Bench<'a> {
     /// Opens a core's subscription to the journal, and claims all buckets for it.
     async fn subscribe(&self) -> Arc<dyn Subscription> {
         let subscription = self.open("core-0#1").await;
-        let claims = subscriber::everything();
-        assert_eq!(subscription.claim(claims).await, Ok(Vec::new()));
+        claim_all(&*subscription, subscriber::everything()).await;
         subscription
     }
 
-    /// Asserts the counts of an Ingestor's events. Does nothing if a [`Log`] is tested alone, since that keeps no
-    /// counts.
+    /// Asserts the counts of an Ingestor's events. Does nothing for a [`Log`] alone, which keeps no counts.
     #[track_caller]
     fn assert_counts<T: PartialEq + fmt::Debug>(
         &self,
@@ -380,11 +403,8 @@ impl<'a> Bench<'a> {
     fn tally(&self, ingestor: &IngestorUid) -> Tally {
         let tally = self.journal().tally(ingestor);
         let ends = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
-        assert_eq!(
-            tally.requests + tally.replays,
-            ends + tally.damaged + tally.backlog,
-            "{tally:?}"
-        );
+        let counted = ends + tally.damaged + tally.backlog;
+        assert_eq!(tally.requests + tally.replays, counted, "{tally:?}");
         tally
     }
 }
@@ -397,45 +417,41 @@ fn spec_text(ingestor: &IngestorUid) -> String {
     format!("{{\"ingestor\":\"{ingestor}\"}}")
 }
 
-fn event(ingestor: &IngestorUid, body: &str, clock: &ManualClock) -> Event {
-    use base::time::Clock as _;
-    Event {
-        ingestor: ingestor.clone(),
-        spec: SpecDigest::of(&spec_text(ingestor)),
-        event_id: format!("id-{body:.40}").into(),
-        key: None,
-        payload: PayloadDigest(Sha256::digest(body).into()),
-        accepted_at: clock.now(),
-        origin: Origin::Request,
-        traceparent: Some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01".into()),
-        headers: vec![
-            ("x-event".into(), "push".into()),
-            ("x-event".into(), "again".into()),
-        ],
-        query: "a=b&c=".into(),
-        body: Bytes::copy_from_slice(body.as_bytes()),
+fn spec_digest(ingestor: &IngestorUid) -> SpecDigest {
+    SpecDigest::of(&spec_text(ingestor))
+}
+
+fn idempotency_key(name: &str, window: Duration) -> Key {
+    Key {
+        hash: KeyHash(Sha256::digest(name).first_chunk().copied().unwrap()),
+        window,
+        named: false,
     }
 }
 
 fn keyed(event: Event, key: &str, window: Duration) -> Event {
-    let hash = Sha256::digest(key);
-    let hash = KeyHash(hash.first_chunk().copied().unwrap());
     Event {
         event_id: key.into(),
-        key: Some(Key {
-            hash,
-            window,
-            named: false,
-        }),
+        key: Some(idempotency_key(key, window)),
         ..event
     }
 }
 
-fn accepted(appended: Appended) -> RecordId {
-    let Appended::Accepted(id) = appended else {
+fn accepted(appended: AppendResult) -> RecordId {
+    let Ok(Appended::Accepted(id)) = appended else {
         unreachable!("{appended:?}")
     };
     id
+}
+
+/// Claims buckets, none of which may be refused.
+async fn claim_all(subscription: &dyn Subscription, claims: Vec<Claim>) {
+    assert_eq!(subscription.claim(claims).await, Ok(Vec::new()));
+}
+
+/// Asserts that the subscription names this Ingestor, and no other, as having new events.
+async fn assert_ready(subscription: &dyn Subscription, ingestor: &IngestorUid) {
+    assert_eq!(subscription.ready().await, Ok(vec![ingestor.clone()]));
 }
 
 fn ended(record: RecordId, end: End) -> Ended {
@@ -471,12 +487,9 @@ async fn commit(subscription: &dyn Subscription, ingestor: &IngestorUid, id: Rec
 async fn fetch_all(subscription: &dyn Subscription, ingestor: &IngestorUid) -> Vec<Record> {
     let mut records: Vec<Record> = Vec::new();
     loop {
-        let after: Option<Position> = records.last().map(|record| record.id.position);
-        let more = subscription
-            .fetch(ingestor, after, limit(7))
-            .await
-            .unwrap()
-            .records;
+        let after = records.last().map(|record| record.id.position);
+        let fetched = subscription.fetch(ingestor, after, limit(7)).await;
+        let more = fetched.unwrap().records;
         if more.is_empty() {
             return records;
         }
@@ -489,10 +502,4 @@ fn bodies(records: &[Record]) -> Vec<String> {
         .iter()
         .map(|record| String::from_utf8(record.event.body.to_vec()).unwrap())
         .collect()
-}
-
-fn advance(clock: &ManualClock, by: Duration) -> Millis {
-    use base::time::Clock as _;
-    clock.advance(by);
-    clock.now()
 }

@@ -52,7 +52,7 @@ impl fmt::Display for SecretState {
 
 impl SecretState {
     /// Combines the reasons why entries of an Ingestor's `auth` have no usable keys into one text. If the endpoint
-    /// is `is_closed`, because no entry has any, the first reason is returned alone and unchanged. The Ingestor's
+    /// is closed, because no entry has any, the first reason is returned alone and unchanged. The Ingestor's
     /// condition can then give programs a precise reason, such as `SecretMissing`.
     #[must_use]
     pub fn of_all(mut unusable: Vec<Self>, is_closed: bool) -> Self {

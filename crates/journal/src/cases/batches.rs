@@ -3,28 +3,23 @@
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
-use super::{Bench, DAY, Limits, Subject, bodies, fetch_all, uid};
+use super::{Bench, DAY, Limits, Subject, bodies, fetch_all, idempotency_key, uid};
 use crate::{
     Claim,
     batch::{Batch, BatchCounts, NotTaken, Sourced},
 };
-use base::{Bucket, Epoch, Holder, IngestorUid, Key, KeyHash, time::Clock as _};
+use base::{Bucket, Epoch, Holder, IngestorUid, time::Clock as _};
 
 fn sourced(id: &str, body: &str) -> Sourced {
     Sourced {
         id: id.into(),
-        key: Key {
-            hash: KeyHash(Sha256::digest(id).first_chunk().copied().unwrap()),
-            window: DAY,
-            named: false,
-        },
+        key: idempotency_key(id, DAY),
         headers: vec![("content-type".into(), "application/json".into())],
         body: Bytes::copy_from_slice(body.as_bytes()),
     }
 }
 
-/// Returns a batch of events that the core `owner`, as the owner of the bucket, sends to the journal. Each event has
-/// its id as its body.
+/// Returns a batch from `owner`, a core's name with its epoch. Each event has its id as its body.
 fn batch(bench: &Bench<'_>, ingestor: &IngestorUid, owner: (&str, u64), ids: &[&str]) -> Batch {
     Batch {
         ingestor: ingestor.clone(),
@@ -52,7 +47,7 @@ pub(super) async fn events_of_a_source_are_known_when_they_come_again(subject: S
     let first = batch(&bench, &a, core, &ids[..200]);
     let refused = bench.source().await.append(first.clone()).await;
     assert_eq!(refused, Err(NotTaken::NoSpec));
-    bench.put_spec(&a).await;
+    bench.ingestor("a").await;
     assert_eq!(bench.source().await.append(first).await, Ok(counts(200, 0)));
     bench.crash();
     // The same version in other bytes is the same event.
@@ -74,8 +69,7 @@ pub(super) async fn events_of_a_source_are_known_when_they_come_again(subject: S
 
 pub(super) async fn a_core_that_was_replaced_appends_nothing(subject: Subject<'_>) {
     let bench = Bench::new(subject);
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let a = bench.ingestor("a").await;
     let source = bench.source().await;
     let append = async |by, ids: &[&str]| source.append(batch(&bench, &a, by, ids)).await;
     let claim = |epoch| Claim {
@@ -103,8 +97,7 @@ pub(super) async fn what_no_record_can_hold_is_left_out_of_a_batch(subject: Subj
         ..Limits::default()
     };
     let bench = Bench::with(subject, limits);
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let a = bench.ingestor("a").await;
     let mut events = batch(&bench, &a, ("core-0#1", 1), &["1", "2", "3"]);
     events.events[1].body = vec![b'x'; 6_000].into();
     let source = bench.source().await;
@@ -119,6 +112,6 @@ pub(super) async fn what_no_record_can_hold_is_left_out_of_a_batch(subject: Subj
         event.body = vec![b'x'; 4_000].into();
     }
     let full = source.append(more.clone()).await;
-    assert!(matches!(full, Err(NotTaken::Full(_))), "{full:?}");
+    assert_matches!(full, Err(NotTaken::Full(_)));
     assert_eq!(bench.tally(&a).requests, 4, "as much as there was room for");
 }

@@ -1,10 +1,10 @@
-//! Test cases for cores that claim, lose and release buckets (shards) one by one, each bucket under its own epoch.
+//! Test cases for cores that claim, lose and release buckets one by one, each bucket under its own epoch.
 
 use std::collections::BTreeMap;
 
 use futures::{FutureExt as _, future::join_all};
 
-use super::{Bench, Subject, bodies, commit, ended, fetch_all, limit, uid};
+use super::{Bench, Subject, assert_ready, bodies, claim_all, commit, ended, fetch_all, limit};
 use crate::{Claim, End, Ended, Fenced, Subscription, SubscriptionError, Tally};
 use base::{Bucket, Epoch, Holder, IngestorUid, Letter};
 
@@ -28,9 +28,9 @@ fn fenced_by(bucket: Bucket, epoch: u64, holder: &str) -> Fenced {
 }
 
 /// Returns two Ingestors that belong to different buckets.
-fn two_ingestors() -> (IngestorUid, IngestorUid) {
-    let uids = ["5f0c7b1e-6a0f-4d55", "b2a94c31-0d7e-4f2b"];
-    let (a, b) = (uid(uids[0]), uid(uids[1]));
+async fn two_ingestors(bench: &Bench<'_>) -> (IngestorUid, IngestorUid) {
+    let a = bench.ingestor("5f0c7b1e-6a0f-4d55").await;
+    let b = bench.ingestor("b2a94c31-0d7e-4f2b").await;
     assert_ne!(Bucket::of(&a), Bucket::of(&b));
     (a, b)
 }
@@ -46,7 +46,7 @@ async fn next_lost(subscription: &dyn Subscription) -> Fenced {
 pub(super) async fn a_claim_may_be_refused_in_part(subject: Subject<'_>) {
     let bench = Bench::new(subject);
     let first = bench.open("core-0#1").await;
-    assert_eq!(first.claim(claims(0..=1023, 10)).await, Ok(Vec::new()));
+    claim_all(&*first, claims(0..=1023, 10)).await;
     let second = bench.open("core-1#1").await;
     let mut many = claims(1..=5, 9);
     many.extend(claims(6..=10, 10));
@@ -92,15 +92,13 @@ pub(super) async fn a_claim_may_be_refused_in_part(subject: Subject<'_>) {
 
 pub(super) async fn a_bucket_is_released_and_claimed_again(subject: Subject<'_>) {
     let bench = Bench::new(subject);
-    let (a, b) = two_ingestors();
-    bench.put_spec(&a).await;
-    bench.put_spec(&b).await;
+    let (a, b) = two_ingestors(&bench).await;
     let id = bench.append(&a, "a0").await;
     bench.append(&b, "b0").await;
     let core = bench.open("core-0#1").await;
     let (of_a, of_b) = (Bucket::of(&a), Bucket::of(&b));
-    assert_eq!(core.claim(vec![claim(of_a, 3)]).await, Ok(Vec::new()));
-    assert_eq!(core.ready().await.unwrap(), std::slice::from_ref(&a));
+    claim_all(&*core, vec![claim(of_a, 3)]).await;
+    assert_ready(&*core, &a).await;
     assert_eq!(bodies(&fetch_all(core.as_ref(), &a).await), ["a0"]);
     core.release(&[of_a, of_b]);
     assert_eq!(core.epoch(of_a), None);
@@ -115,7 +113,7 @@ pub(super) async fn a_bucket_is_released_and_claimed_again(subject: Subject<'_>)
     assert!(oldest.as_ref().is_err_and(is_fenced), "{oldest:?}");
     // The core may claim under the same epoch again; then every queue of the bucket is named again.
     let both = vec![claim(of_a, 3), claim(of_b, 4)];
-    assert_eq!(core.claim(both).await, Ok(Vec::new()));
+    claim_all(&*core, both).await;
     let mut named = core.ready().await.unwrap();
     while named.len() < 2 {
         named.extend(core.ready().await.unwrap());
@@ -129,21 +127,15 @@ pub(super) async fn a_bucket_is_released_and_claimed_again(subject: Subject<'_>)
 
 pub(super) async fn an_epoch_rises_while_commits_are_in_flight(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
-    let (a, b) = two_ingestors();
-    bench.put_spec(&a).await;
-    bench.put_spec(&b).await;
+    let (a, b) = two_ingestors(&bench).await;
     let mut ends: BTreeMap<&IngestorUid, Vec<Ended>> = BTreeMap::new();
     for n in 0..60 {
         for ingestor in [&a, &b] {
             let id = bench.append(ingestor, &n.to_string()).await;
-            let mut end = ended(
-                id,
-                if n % 3 == 0 {
-                    End::Filtered
-                } else {
-                    End::Observed
-                },
-            );
+            let mut end = ended(id, End::Observed);
+            if n % 3 == 0 {
+                end = ended(id, End::Filtered);
+            }
             if n % 20 == 7 {
                 end = ended(id, End::DeadLettered);
                 end.letters = vec![Letter {
@@ -165,7 +157,7 @@ pub(super) async fn an_epoch_rises_while_commits_are_in_flight(subject: Subject<
         let epoch = first + 1 + step;
         let raise = buckets.map(|bucket| claim(bucket, epoch)).to_vec();
         let core = &core;
-        calls.push(async move { assert_eq!(core.claim(raise).await, Ok(Vec::new())) }.boxed());
+        calls.push(claim_all(&**core, raise).boxed());
         for (ingestor, ends) in &ends {
             let at = usize::try_from(step).unwrap() * 3;
             let mut ends = ends[at..at + 3].to_vec();
@@ -197,13 +189,11 @@ pub(super) async fn an_epoch_rises_while_commits_are_in_flight(subject: Subject<
 
 pub(super) async fn one_bucket_is_fenced_and_the_others_flow(subject: Subject<'_>) {
     let bench = Bench::new(subject);
-    let (a, b) = two_ingestors();
-    bench.put_spec(&a).await;
-    bench.put_spec(&b).await;
+    let (a, b) = two_ingestors(&bench).await;
     let core = bench.open("core-0#1").await;
     let (of_a, of_b) = (Bucket::of(&a), Bucket::of(&b));
     let both = vec![claim(of_a, 5), claim(of_b, 6)];
-    assert_eq!(core.claim(both).await, Ok(Vec::new()));
+    claim_all(&*core, both).await;
     let other = bench.open("core-1#1").await;
     let (reported, taken) =
         futures::future::join(core.ready(), other.claim(vec![claim(of_a, 7)])).await;
@@ -212,11 +202,11 @@ pub(super) async fn one_bucket_is_fenced_and_the_others_flow(subject: Subject<'_
     assert_eq!((core.epoch(of_a), core.epoch(of_b)), (None, Some(Epoch(6))));
     let of_a_id = bench.append(&a, "a0").await;
     let of_b_id = bench.append(&b, "b0").await;
-    assert_eq!(core.ready().await.unwrap(), std::slice::from_ref(&b));
+    assert_ready(&*core, &b).await;
     let late = core.commit(&a, vec![ended(of_a_id, End::Filtered)]).await;
     assert_eq!(late, Err(fenced_by(of_a, 7, "core-1#1").into()));
     commit(&*core, &b, of_b_id, End::Observed).await;
-    assert_eq!(other.ready().await.unwrap(), std::slice::from_ref(&a));
+    assert_ready(&*other, &a).await;
     commit(&*other, &a, of_a_id, End::Observed).await;
     for ingestor in [&a, &b] {
         bench.assert_counts(ingestor, |tally| (tally.observed, tally.backlog), (1, 0));
@@ -228,11 +218,8 @@ pub(super) async fn one_bucket_is_fenced_and_the_others_flow(subject: Subject<'_
         assert_eq!(refused, Ok(vec![fenced_by(of_a, 7, "core-1#1")]), "{epoch}");
     }
     assert_eq!(other.epoch(of_a), Some(Epoch(7)));
-    assert_eq!(core.claim(vec![claim(of_a, 8)]).await, Ok(Vec::new()));
-    assert_eq!(
-        next_lost(other.as_ref()).await,
-        fenced_by(of_a, 8, "core-0#1")
-    );
+    claim_all(&*core, vec![claim(of_a, 8)]).await;
+    assert_eq!(next_lost(&*other).await, fenced_by(of_a, 8, "core-0#1"));
 }
 
 pub(super) async fn claims_survive_a_restart(subject: Subject<'_>) {
@@ -240,7 +227,7 @@ pub(super) async fn claims_survive_a_restart(subject: Subject<'_>) {
     let core = bench.open("core-0#1").await;
     let mut two = claims(0..=499, 10);
     two.extend(claims(500..=999, 20));
-    assert_eq!(core.claim(two).await, Ok(Vec::new()));
+    claim_all(&*core, two).await;
     drop(core);
     for _ in 0..2 {
         bench.crash();
@@ -252,45 +239,36 @@ pub(super) async fn claims_survive_a_restart(subject: Subject<'_>) {
         assert_eq!(refused, expected);
         let core = bench.open("core-0#1").await;
         let lower = core.claim(claims(0..=0, 9)).await.unwrap();
-        assert_eq!(
-            lower,
-            [fenced_by(Bucket(0), 10, "core-0#1")],
-            "lower, though its own"
-        );
-        assert_eq!(core.claim(claims(0..=0, 10)).await, Ok(Vec::new()));
-        assert_eq!(other.claim(claims(1000..=1000, 1)).await, Ok(Vec::new()));
+        let own = fenced_by(Bucket(0), 10, "core-0#1");
+        assert_eq!(lower, [own], "lower, though its own");
+        claim_all(&*core, claims(0..=0, 10)).await;
+        claim_all(&*other, claims(1000..=1000, 1)).await;
     }
 }
 
 pub(super) async fn another_claims_after_a_crash(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
-    let a = uid("a");
-    bench.put_spec(&a).await;
-    let mut ids = Vec::new();
-    for n in 0..10 {
-        ids.push(bench.append(&a, &format!("a{n}")).await);
-    }
+    let a = bench.ingestor("a").await;
+    let ids = bench.append_many(&a, 10).await;
     let bucket = Bucket::of(&a);
     let dead = bench.open("core-0#1").await;
-    assert_eq!(dead.claim(vec![claim(bucket, 1)]).await, Ok(Vec::new()));
+    claim_all(&*dead, vec![claim(bucket, 1)]).await;
     let first = ids[..4].iter().map(|id| ended(*id, End::Observed));
     dead.commit(&a, first.collect()).await.unwrap();
     drop(dead);
     bench.crash();
     let paused = bench.open("core-1#1").await;
-    assert_eq!(paused.claim(vec![claim(bucket, 2)]).await, Ok(Vec::new()));
+    claim_all(&*paused, vec![claim(bucket, 2)]).await;
     let records = fetch_all(paused.as_ref(), &a).await;
     assert_eq!(bodies(&records), ["a4", "a5", "a6", "a7", "a8", "a9"]);
     // `paused` stops here with the records it fetched; a third core takes over and
     // does the same work.
     let third = bench.open("core-2#1").await;
-    assert_eq!(third.claim(vec![claim(bucket, 3)]).await, Ok(Vec::new()));
-    assert_eq!(third.ready().await.unwrap(), std::slice::from_ref(&a));
-    let rest: Vec<Ended> = fetch_all(third.as_ref(), &a)
-        .await
-        .iter()
-        .map(|record| ended(record.id, End::Observed))
-        .collect();
+    claim_all(&*third, vec![claim(bucket, 3)]).await;
+    assert_ready(&*third, &a).await;
+    let records = fetch_all(third.as_ref(), &a).await;
+    let rest = records.iter().map(|record| ended(record.id, End::Observed));
+    let rest: Vec<Ended> = rest.collect();
     assert_eq!(rest.len(), 6);
     third.commit(&a, rest[..3].to_vec()).await.unwrap();
     let late = paused.commit(&a, rest.clone()).await;

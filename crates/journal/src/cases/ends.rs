@@ -2,17 +2,19 @@
 
 use futures::FutureExt as _;
 
-use super::{Bench, Subject, commit, ended, fetch_all, limit, uid};
+use super::{
+    Bench, Subject, accepted, assert_ready, claim_all, commit, ended, fetch_all, limit,
+    spec_digest, uid,
+};
 use crate::{Claim, End, Ended, Items, SubscriptionError, subscriber::everything};
-use base::{BUCKETS, Bucket, Epoch, Holder};
+use base::{BUCKETS, Bucket, Epoch};
 
 pub(super) async fn a_second_subscriber_fences_the_first(subject: Subject<'_>) {
     let bench = Bench::new(subject);
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let a = bench.ingestor("a").await;
     let id = bench.append(&a, "one").await;
     let first = bench.subscribe().await;
-    assert_eq!(first.ready().await.unwrap(), std::slice::from_ref(&a));
+    assert_ready(&*first, &a).await;
     let second = bench.open("core-1#1").await;
     let (waited, claimed) = futures::future::join(first.ready(), second.claim(everything())).await;
     assert_eq!(claimed, Ok(Vec::new()));
@@ -20,30 +22,18 @@ pub(super) async fn a_second_subscriber_fences_the_first(subject: Subject<'_>) {
     let Err(SubscriptionError::Fenced(fenced)) = waited else {
         unreachable!("{waited:?}")
     };
-    assert_eq!(
-        (fenced.epoch, fenced.holder),
-        (epoch, Holder("core-1#1".into()))
-    );
+    assert_eq!((fenced.epoch, &*fenced.holder.0), (epoch, "core-1#1"));
     for _ in 1..BUCKETS {
         let reported = first.ready().await;
-        assert!(
-            matches!(&reported, Err(SubscriptionError::Fenced(fenced)) if fenced.epoch == epoch),
-            "{reported:?}"
-        );
+        assert_matches!(reported, Err(SubscriptionError::Fenced(fenced)) if fenced.epoch == epoch);
     }
     assert!(first.ready().now_or_never().is_none(), "no more to tell");
     let fetched = first.fetch(&a, None, limit(1)).await;
-    assert!(
-        matches!(fetched, Err(SubscriptionError::Fenced(_))),
-        "{fetched:?}"
-    );
+    assert_matches!(fetched, Err(SubscriptionError::Fenced(_)));
     let committed = first.commit(&a, vec![ended(id, End::Observed)]).await;
-    assert!(
-        matches!(committed, Err(SubscriptionError::Fenced(_))),
-        "{committed:?}"
-    );
+    assert_matches!(committed, Err(SubscriptionError::Fenced(_)));
     assert_eq!(bench.log().stats().backlog, 1, "nothing was changed");
-    assert_eq!(second.ready().await.unwrap(), std::slice::from_ref(&a));
+    assert_ready(&*second, &a).await;
     commit(&*second, &a, id, End::Filtered).await;
     bench.assert_counts(&a, |tally| tally.filtered, 1);
 }
@@ -73,31 +63,24 @@ pub(super) async fn epochs_never_fall(subject: Subject<'_>) {
     let other = bench.open("core-9#1").await;
     let refused = other.claim(at(last.0)).await.unwrap();
     assert_eq!(refused.len(), usize::from(BUCKETS), "equal, and another's");
-    assert_eq!(same.claim(at(last.0)).await, Ok(Vec::new()));
+    claim_all(&*same, at(last.0)).await;
     assert_eq!(same.epoch(Bucket(7)), Some(last));
     // One bucket goes to the other holder; the rest stay.
     let moved = Claim {
         bucket: Bucket(5),
         epoch: Some(Epoch(last.0 + 10)),
     };
-    assert_eq!(other.claim(vec![moved]).await, Ok(Vec::new()));
+    claim_all(&*other, vec![moved]).await;
     assert_eq!(other.epoch(Bucket(5)), moved.epoch);
     assert_ne!(Bucket::of(&uid("a")), Bucket(5));
     let foreign = other.fetch(&uid("a"), None, limit(1)).await;
-    assert!(
-        matches!(&foreign, Err(SubscriptionError::Fenced(fenced)) if fenced.epoch == last),
-        "not its bucket: {foreign:?}"
-    );
+    assert_matches!(foreign, Err(SubscriptionError::Fenced(fenced)) if fenced.epoch == last);
 }
 
 pub(super) async fn an_end_is_counted_once(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
-    let a = uid("a");
-    bench.put_spec(&a).await;
-    let mut ids = Vec::new();
-    for n in 0..10 {
-        ids.push(bench.append(&a, &format!("{n}")).await);
-    }
+    let a = bench.ingestor("a").await;
+    let ids = bench.append_many(&a, 10).await;
     let exploded = Items {
         observed: 7,
         filtered: 2,
@@ -123,39 +106,27 @@ pub(super) async fn an_end_is_counted_once(subject: Subject<'_>) {
         commit(&*subscription, &a, ids[1], End::Observed).await;
         let tally = bench.tally(&a);
         assert_eq!((tally.requests, tally.backlog), (10, 6), "{round}");
-        assert_eq!(
-            (tally.observed, tally.filtered, tally.deduplicated),
-            (1, 2, 1),
-            "{round}"
-        );
+        let events = (tally.observed, tally.filtered, tally.deduplicated);
+        assert_eq!(events, (1, 2, 1), "{round}");
         let items = tally.items;
-        assert_eq!(
-            (items.observed, items.filtered, items.deduplicated),
-            (7, 3, 2),
-            "{round}"
-        );
+        let items = (items.observed, items.filtered, items.deduplicated);
+        assert_eq!(items, (7, 3, 2), "{round}");
         assert_eq!(bench.journal().tallies(), [(a.clone(), tally)]);
         drop(subscription);
         bench.crash();
     }
-    assert_eq!(
-        bench.tally(&a).last_accepted_at,
-        Some(bench.event(&a, "").accepted_at)
-    );
+    let accepted_at = bench.event(&a, "").accepted_at;
+    assert_eq!(bench.tally(&a).last_accepted_at, Some(accepted_at));
     assert_eq!(bench.tally(&uid("never seen")), crate::Tally::default());
 }
 
 pub(super) async fn who_waits_hears_of_the_end(subject: Subject<'_>) {
     let bench = Bench::new(subject);
-    let a = uid("a");
-    bench.put_spec(&a).await;
-    let id = super::accepted(bench.append_keyed(&a, "one", "k", super::DAY).await);
+    let a = bench.ingestor("a").await;
+    let id = accepted(bench.append_keyed(&a, "k").await);
     let unkeyed = bench.append(&a, "two").await;
     let subscription = bench.subscribe().await;
-    assert!(
-        bench.log().ended(id).now_or_never().is_none(),
-        "it goes on waiting"
-    );
+    assert_eq!(bench.log().ended(id).now_or_never(), None, "it waits");
     let with_name = Ended {
         observation: Some("a-1".into()),
         ..ended(id, End::Observed)
@@ -168,18 +139,13 @@ pub(super) async fn who_waits_hears_of_the_end(subject: Subject<'_>) {
     // The record's key is still remembered, and its end with it; the Observation's name is not.
     assert_eq!(bench.log().ended(id).await, Some(ended(id, End::Observed)));
     commit(&*subscription, &a, unkeyed, End::Filtered).await;
-    assert_eq!(
-        bench.log().ended(unkeyed).await,
-        None,
-        "ended, and nothing is remembered"
-    );
+    assert_eq!(bench.log().ended(unkeyed).await, None, "no key, no memory");
 }
 
 pub(super) async fn a_deleted_ingestors_backlog_is_finished(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
-    let a = uid("a");
-    let digest = bench.put_spec(&a).await;
-    let id = super::accepted(bench.append_keyed(&a, "one", "k", super::DAY).await);
+    let a = bench.ingestor("a").await;
+    let id = accepted(bench.append_keyed(&a, "k").await);
     bench.log().forget(&a).await.unwrap();
     bench.log().forget(&uid("never seen")).await.unwrap();
     assert_eq!(bench.log().spec_in_force(&a), None);
@@ -187,7 +153,7 @@ pub(super) async fn a_deleted_ingestors_backlog_is_finished(subject: Subject<'_>
     assert_eq!(bench.log().spec_in_force(&a), None);
     let subscription = bench.subscribe().await;
     assert_eq!(fetch_all(subscription.as_ref(), &a).await.len(), 1);
-    assert!(subscription.spec(digest).await.unwrap().is_some());
+    assert!(subscription.spec(spec_digest(&a)).await.unwrap().is_some());
     assert_eq!(bench.log().stats().backlog, 1);
     commit(&*subscription, &a, id, End::Observed).await;
     let stats = bench.log().stats();

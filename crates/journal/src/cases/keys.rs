@@ -1,20 +1,18 @@
 use std::time::Duration;
 
-use super::{Bench, DAY, Limits, Subject, accepted, advance, commit, keyed, uid};
+use super::{Bench, DAY, Limits, Subject, accepted, commit, keyed, spec_digest, uid};
 use crate::{AppendError, Appended, EarlierDelivery, End};
 
 pub(super) async fn a_repeated_delivery_is_a_replay(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
-    let (a, b) = (uid("a"), uid("b"));
-    let spec = bench.put_spec(&a).await;
-    bench.put_spec(&b).await;
+    let (a, b) = (bench.ingestor("a").await, bench.ingestor("b").await);
     let mut event = keyed(bench.event(&a, "body"), "k", DAY);
     event.key.as_mut().unwrap().named = true;
-    let record = accepted(bench.log().append(event.clone()).await.unwrap());
+    let record = accepted(bench.log().append(event.clone()).await);
     let earlier = EarlierDelivery {
         record,
         event_id: "k".into(),
-        spec,
+        spec: spec_digest(&a),
         named: true,
     };
     let conflicting = keyed(bench.event(&a, "another body"), "k", DAY);
@@ -28,11 +26,7 @@ pub(super) async fn a_repeated_delivery_is_a_replay(subject: Subject<'_>) {
         let again = bench.log().append(event.clone()).await;
         assert_eq!(again, Ok(Appended::Replayed(earlier.clone())), "{round}");
         let conflict = bench.log().append(conflicting.clone()).await;
-        assert_eq!(
-            conflict,
-            Err(AppendError::Conflict(earlier.clone())),
-            "{round}"
-        );
+        assert_eq!(conflict, Err(AppendError::Conflict(earlier.clone())));
         bench.assert_counts(&a, |tally| tally.requests, 1);
         if round == 1 {
             // The end releases the record; its key must still be remembered.
@@ -41,53 +35,44 @@ pub(super) async fn a_repeated_delivery_is_a_replay(subject: Subject<'_>) {
         }
         bench.crash();
     }
-    let other = keyed(bench.event(&b, "body"), "k", DAY);
-    accepted(bench.log().append(other.clone()).await.unwrap());
-    let again = bench.log().append(other).await;
+    accepted(bench.append_keyed(&b, "k").await);
+    let again = bench.append_keyed(&b, "k").await;
     assert!(matches!(again, Ok(Appended::Replayed(earlier)) if !earlier.named));
 }
 
 pub(super) async fn of_two_at_the_same_moment_one_is_written(subject: Subject<'_>) {
     let bench = Bench::new(subject);
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let a = bench.ingestor("a").await;
     let event = keyed(bench.event(&a, "body"), "k", DAY);
     let conflicting = keyed(bench.event(&a, "another body"), "k", DAY);
     let appends =
         [event.clone(), event.clone(), conflicting, event].map(|event| bench.log().append(event));
     let results = futures::future::join_all(appends).await;
-    let record = accepted(results[0].clone().unwrap());
+    let record = accepted(results[0].clone());
     for n in [1, 3] {
-        assert!(
-            matches!(&results[n], Ok(Appended::Replayed(earlier)) if earlier.record == record),
-            "{results:?}"
-        );
+        assert_matches!(results[n], Ok(Appended::Replayed(earlier)) if earlier.record == record);
     }
-    assert!(
-        matches!(&results[2], Err(AppendError::Conflict(earlier)) if earlier.record == record),
-        "{results:?}"
-    );
+    assert_matches!(results[2], Err(AppendError::Conflict(earlier)) if earlier.record == record);
     assert_eq!(bench.log().stats().backlog, 1);
 }
 
 pub(super) async fn a_key_is_forgotten_after_its_window(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let a = bench.ingestor("a").await;
     let minute = Duration::from_mins(1);
-    let first = accepted(bench.append_keyed(&a, "body", "k", minute).await);
-    advance(
-        subject.clock(),
-        minute.saturating_sub(Duration::from_millis(1)),
-    );
-    let again = bench.append_keyed(&a, "body", "k", minute).await;
-    assert!(matches!(again, Appended::Replayed(_)), "{again:?}");
-    advance(subject.clock(), Duration::from_millis(1));
-    let second = accepted(bench.append_keyed(&a, "other", "k", minute).await);
+    let append = async |bench: &Bench<'_>, body: &str| {
+        let event = keyed(bench.event(&a, body), "k", minute);
+        bench.log().append(event).await
+    };
+    let first = accepted(append(&bench, "body").await);
+    subject.clock().advance(Duration::from_millis(59_999));
+    assert_matches!(append(&bench, "body").await, Ok(Appended::Replayed(_)));
+    subject.clock().advance(Duration::from_millis(1));
+    let second = accepted(append(&bench, "other").await);
     assert_ne!(first, second);
     bench.crash();
-    let again = bench.append_keyed(&a, "other", "k", minute).await;
-    assert!(matches!(again, Appended::Replayed(earlier) if earlier.record == second));
+    let again = append(&bench, "other").await;
+    assert_matches!(again, Ok(Appended::Replayed(earlier)) if earlier.record == second);
     assert_eq!(bench.log().stats().backlog, 2);
 }
 
@@ -98,43 +83,24 @@ pub(super) async fn the_oldest_keys_of_the_largest_holder_leave(subject: Subject
         ..Limits::default()
     };
     let mut bench = Bench::with(subject, limits);
-    let (large, small) = (uid("large"), uid("small"));
-    bench.put_spec(&large).await;
-    bench.put_spec(&small).await;
+    let (large, small) = (bench.ingestor("large").await, bench.ingestor("small").await);
     for n in 0..10 {
-        advance(subject.clock(), Duration::from_secs(1));
-        accepted(
-            bench
-                .append_keyed(&large, "body", &format!("k{n}"), DAY)
-                .await,
-        );
+        subject.clock().advance(Duration::from_secs(1));
+        accepted(bench.append_keyed(&large, &format!("k{n}")).await);
     }
-    assert_eq!(
-        (bench.log().stats().keys, bench.log().stats().keys_evicted),
-        (8, 2)
-    );
+    let stats = bench.log().stats();
+    assert_eq!((stats.keys, stats.keys_evicted), (8, 2));
     for n in 0..6 {
-        accepted(
-            bench
-                .append_keyed(&small, "body", &format!("s{n}"), DAY)
-                .await,
-        );
+        accepted(bench.append_keyed(&small, &format!("s{n}")).await);
     }
     for round in 0..2 {
-        assert_eq!(bench.log().stats().keys, 12, "{round}");
-        assert_eq!(
-            bench.log().stats().key_window,
-            Some(Duration::from_secs(5)),
-            "{round}"
-        );
+        let stats = bench.log().stats();
+        assert_eq!(stats.keys, 12, "{round}");
+        assert_eq!(stats.key_window, Some(Duration::from_secs(5)), "{round}");
+        // The small holder keeps its keys.
         for n in 0..6 {
-            let again = bench
-                .append_keyed(&small, "body", &format!("s{n}"), DAY)
-                .await;
-            assert!(
-                matches!(again, Appended::Replayed(_)),
-                "the small holder keeps its keys: {again:?}"
-            );
+            let again = bench.append_keyed(&small, &format!("s{n}")).await;
+            assert_matches!(again, Ok(Appended::Replayed(_)));
         }
         bench.crash();
     }

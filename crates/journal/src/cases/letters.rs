@@ -1,4 +1,4 @@
-use super::{Bench, DAY, Limits, Subject, accepted, advance, ended, fetch_all, keyed, uid};
+use super::{Bench, DAY, Limits, Subject, accepted, ended, fetch_all, keyed};
 use crate::{AppendError, End, Ended, Items};
 use base::{Event, IngestorUid, Letter, LetterId, Origin, RecordId};
 
@@ -27,59 +27,50 @@ async fn append_dead_letter(
     indexes: &[u32],
 ) -> RecordId {
     let event = keyed(bench.event(ingestor, body), body, DAY);
-    let record = accepted(bench.journal().append(event).await.unwrap());
+    let record = accepted(bench.journal().append(event).await);
     let subscription = bench.subscribe().await;
-    subscription
-        .commit(ingestor, vec![dead_lettered(record, indexes)])
-        .await
-        .unwrap();
+    let ends = vec![dead_lettered(record, indexes)];
+    subscription.commit(ingestor, ends).await.unwrap();
     record
+}
+
+const fn id(record: RecordId, index: u32) -> LetterId {
+    LetterId { record, index }
+}
+
+/// Returns the event of the dead letter `letter`, as a replay that marks the dead letter `marks`.
+async fn replay_event(bench: &Bench<'_>, letter: LetterId, marks: LetterId) -> Event {
+    Event {
+        origin: Origin::Replay { letter: marks },
+        key: None,
+        ..bench.journal().letter(letter).await.unwrap().event
+    }
 }
 
 pub(super) async fn a_dead_letter_holds_the_event_whole(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let a = bench.ingestor("a").await;
     let event = keyed(bench.event(&a, "one"), "one", DAY);
     let first = append_dead_letter(&bench, &a, "one", &[0, 4]).await;
-    advance(subject.clock(), DAY);
+    subject.clock().advance(DAY);
     let second = append_dead_letter(&bench, &a, "two", &[0]).await;
     for round in 0..3 {
         let letters = bench.journal().letters(None, 10).await;
         let ids: Vec<LetterId> = letters.iter().map(|letter| letter.id).collect();
-        let id = |record, index| LetterId { record, index };
         assert_eq!(ids, [id(first, 0), id(first, 4), id(second, 0)], "{round}");
         let whole = bench.journal().letter(ids[1]).await.unwrap();
         assert_eq!(whole.event, event);
         assert_eq!(whole.summary(), letters[1]);
         assert_eq!(letters[1].letter, dead_lettered(first, &[4]).letters[0]);
         assert!(!letters[1].replayed);
-        let page: Vec<LetterId> = bench
-            .journal()
-            .letters(Some(ids[0]), 1)
-            .await
-            .iter()
-            .map(|letter| letter.id)
-            .collect();
-        assert_eq!(page, [ids[1]]);
-        assert_eq!(
-            bench
-                .journal()
-                .letter(ids[2])
-                .await
-                .map(|letter| letter.event.body),
-            Some("two".into())
-        );
+        let page = bench.journal().letters(Some(ids[0]), 1).await;
+        assert_eq!(page, letters[1..2]);
+        let last = bench.journal().letter(ids[2]).await.unwrap();
+        assert_eq!(last.event.body, "two");
         assert_eq!(bench.journal().letter(id(first, 1)).await, None);
         let tally = bench.tally(&a);
-        assert_eq!(
-            (
-                tally.dead_lettered,
-                tally.items.dead_lettered,
-                tally.items.observed
-            ),
-            (2, 3, 2)
-        );
+        assert_eq!(tally.dead_lettered, 2);
+        assert_eq!((tally.items.dead_lettered, tally.items.observed), (3, 2));
         assert_eq!(bench.journal().stats().letters, 3);
         bench.crash();
     }
@@ -87,47 +78,23 @@ pub(super) async fn a_dead_letter_holds_the_event_whole(subject: Subject<'_>) {
 
 pub(super) async fn a_dead_letter_is_replayed_once(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let a = bench.ingestor("a").await;
     let record = append_dead_letter(&bench, &a, "one", &[0, 1]).await;
-    let letter = bench
-        .journal()
-        .letter(LetterId { record, index: 1 })
-        .await
-        .unwrap();
-    let event = Event {
-        origin: Origin::Replay { letter: letter.id },
-        key: None,
-        ..letter.event
-    };
-    let both = [
-        bench.journal().replay(event.clone(), false),
-        bench.journal().replay(event.clone(), false),
-    ];
-    let both = futures::future::join_all(both).await;
-    let replay = both[0].clone().unwrap();
-    assert_eq!(
-        both[1],
-        Err(AppendError::AlreadyReplayed),
-        "two at the same moment"
-    );
+    let event = replay_event(&bench, id(record, 1), id(record, 1)).await;
+    let replay = || bench.journal().replay(event.clone(), false);
+    let (replay, simultaneous) = futures::future::join(replay(), replay()).await;
+    let replay = replay.unwrap();
+    assert_eq!(simultaneous, Err(AppendError::AlreadyReplayed));
     for round in 0..2 {
         let again = bench.journal().replay(event.clone(), false).await;
         assert_eq!(again, Err(AppendError::AlreadyReplayed), "{round}");
-        let marks: Vec<bool> = bench
-            .journal()
-            .letters(None, 9)
-            .await
-            .iter()
-            .map(|letter| letter.replayed)
-            .collect();
+        let letters = bench.journal().letters(None, 9).await;
+        let marks: Vec<bool> = letters.iter().map(|letter| letter.replayed).collect();
         assert_eq!(marks, [false, true], "{round}");
         let subscription = bench.subscribe().await;
         let records = fetch_all(subscription.as_ref(), &a).await;
-        assert_eq!(
-            (records.len(), records[0].id, &records[0].event),
-            (1, replay, &event)
-        );
+        assert_eq!(records.len(), 1);
+        assert_eq!((records[0].id, &records[0].event), (replay, &event));
         bench.crash();
     }
     bench.journal().replay(event, true).await.unwrap();
@@ -137,18 +104,11 @@ pub(super) async fn a_dead_letter_is_replayed_once(subject: Subject<'_>) {
 
 pub(super) async fn what_is_open_of_a_record_is_told_through_all_replays(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let a = bench.ingestor("a").await;
     let first = append_dead_letter(&bench, &a, "one", &[0, 1]).await;
     let other = append_dead_letter(&bench, &a, "two", &[0]).await;
-    let id = |record, index| LetterId { record, index };
-    let replay = async |bench: &Bench<'_>, of: LetterId, marks: LetterId| {
-        let letter = bench.journal().letter(of).await.unwrap();
-        let event = Event {
-            origin: Origin::Replay { letter: marks },
-            key: None,
-            ..letter.event
-        };
+    let replay = async |bench: &Bench<'_>, letter: LetterId, marks: LetterId| {
+        let event = replay_event(bench, letter, marks).await;
         bench.journal().replay(event, false).await.unwrap()
     };
     let second = replay(&bench, id(first, 1), id(first, 1)).await;
@@ -158,10 +118,8 @@ pub(super) async fn what_is_open_of_a_record_is_told_through_all_replays(subject
     subscription.commit(&a, again).await.unwrap();
     for _ in 0..2 {
         // The replay came to nothing, and stands for what it replayed.
-        assert_eq!(
-            bench.journal().unsettled(first),
-            [id(first, 0), id(second, 1)]
-        );
+        let unsettled = bench.journal().unsettled(first);
+        assert_eq!(unsettled, [id(first, 0), id(second, 1)]);
         assert_eq!(bench.journal().unsettled(other), [id(other, 0)]);
         bench.crash();
     }
@@ -184,28 +142,21 @@ pub(super) async fn the_oldest_dead_letters_leave(subject: Subject<'_>) {
         ..Limits::default()
     };
     let bench = Bench::with(subject, limits);
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let a = bench.ingestor("a").await;
     let mut records = Vec::new();
     for n in 0..8 {
-        records
-            .push(append_dead_letter(&bench, &a, &format!("{n}{}", "x".repeat(900)), &[0]).await);
-        advance(subject.clock(), DAY);
+        let body = format!("{n}{}", "x".repeat(900));
+        records.push(append_dead_letter(&bench, &a, &body, &[0]).await);
+        subject.clock().advance(DAY);
     }
     let kept = bench.journal().letters(None, 100).await;
     assert!(!kept.is_empty() && kept.len() < 5, "{}", kept.len());
-    assert_eq!(
-        kept.last().map(|letter| letter.id.record),
-        records.last().copied()
-    );
+    assert_eq!(kept.last().unwrap().id.record, records[7]);
     let evicted = bench.journal().stats().letters_evicted;
     assert_eq!(usize::try_from(evicted).unwrap() + kept.len(), 8);
     assert_eq!(bench.tally(&a).dead_lettered, 8, "they are still counted");
-    advance(subject.clock(), DAY * 8);
+    subject.clock().advance(DAY * 8);
     append_dead_letter(&bench, &a, "new", &[0]).await;
-    assert_eq!(
-        bench.journal().letters(None, 100).await.len(),
-        1,
-        "a week is over"
-    );
+    let kept = bench.journal().letters(None, 100).await;
+    assert_eq!(kept.len(), 1, "a week is over");
 }

@@ -1,37 +1,25 @@
 //! Test cases for the journal's size limits, and for closing the journal.
 
-use super::{Bench, Limits, Subject, commit, ended, fetch_all, uid};
+use super::{Bench, Limits, Subject, commit, ended, fetch_all};
 use crate::{AppendError, End, SubscriptionError};
 
 pub(super) async fn a_full_share_closes_one_ingestor(subject: Subject<'_>) {
-    let mut bench = Bench::with(
-        subject,
-        Limits {
-            share_bytes: 10_000,
-            ..Limits::default()
-        },
-    );
-    let (a, b) = (uid("a"), uid("b"));
-    bench.put_spec(&a).await;
-    bench.put_spec(&b).await;
-    let body = "x".repeat(1000);
-    let mut ids = Vec::new();
-    let full = loop {
-        match bench.log().append(bench.event(&a, &body)).await {
-            Ok(appended) => ids.push(super::accepted(appended)),
-            Err(error) => break error,
-        }
+    let limits = Limits {
+        share_bytes: 10_000,
+        ..Limits::default()
     };
+    let mut bench = Bench::with(subject, limits);
+    let (a, b) = (bench.ingestor("a").await, bench.ingestor("b").await);
+    let body = "x".repeat(1000);
+    let (ids, full) = bench.fill(&a, &body).await;
     assert_eq!(full, AppendError::ShareFull);
     assert!((5..10).contains(&ids.len()), "{}", ids.len());
     bench.append(&b, &body).await;
     for _ in 0..2 {
         let share = bench.journal().share(&a);
         assert!(share.used > 8000 && share.used <= share.limit, "{share:?}");
-        assert_eq!(
-            bench.log().append(bench.event(&a, &body)).await,
-            Err(AppendError::ShareFull)
-        );
+        let refused = bench.try_append(&a, &body).await;
+        assert_eq!(refused, Err(AppendError::ShareFull));
         bench.crash();
     }
     let subscription = bench.subscribe().await;
@@ -47,32 +35,22 @@ pub(super) async fn a_full_journal_refuses_and_recovers(subject: Subject<'_>) {
         ..Limits::default()
     };
     let bench = Bench::with(subject, limits);
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let a = bench.ingestor("a").await;
     let body = "x".repeat(2000);
-    let mut appended = 0;
-    let full = loop {
-        match bench.log().append(bench.event(&a, &body)).await {
-            Ok(_) => appended += 1,
-            Err(error) => break error,
-        }
-    };
+    let (ids, full) = bench.fill(&a, &body).await;
     assert_eq!(full, AppendError::Full);
-    assert!(appended > 50, "{appended}");
+    assert!(ids.len() > 50, "{}", ids.len());
     assert!(bench.log().stats().disk_bytes <= 600_000);
     let subscription = bench.subscribe().await;
     let records = fetch_all(subscription.as_ref(), &a).await;
-    assert_eq!(records.len(), appended);
-    for chunk in records.chunks(20) {
-        let ends = chunk
-            .iter()
-            .map(|record| ended(record.id, End::Observed))
-            .collect();
+    assert_eq!(records.len(), ids.len());
+    for chunk in ids.chunks(20) {
+        let ends = chunk.iter().map(|id| ended(*id, End::Observed)).collect();
         subscription.commit(&a, ends).await.unwrap();
     }
     // Each append frees a little more, because trimming goes on with every group commit.
     for n in 0.. {
-        match bench.log().append(bench.event(&a, &body)).await {
+        match bench.try_append(&a, &body).await {
             Ok(_) => break,
             Err(error) => assert!(n < 10_000 && error == AppendError::Full, "{error:?}"),
         }
@@ -81,28 +59,21 @@ pub(super) async fn a_full_journal_refuses_and_recovers(subject: Subject<'_>) {
 }
 
 pub(super) async fn a_record_too_large_is_refused(subject: Subject<'_>) {
-    let bench = Bench::with(
-        subject,
-        Limits {
-            record_bytes: 5000,
-            ..Limits::default()
-        },
-    );
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let limits = Limits {
+        record_bytes: 5000,
+        ..Limits::default()
+    };
+    let bench = Bench::with(subject, limits);
+    let a = bench.ingestor("a").await;
     bench.append(&a, &"x".repeat(4000)).await;
-    let refused = bench.log().append(bench.event(&a, &"x".repeat(5000))).await;
-    assert!(
-        matches!(refused, Err(AppendError::TooLarge { limit: 5000, .. })),
-        "{refused:?}"
-    );
+    let refused = bench.try_append(&a, &"x".repeat(5000)).await;
+    assert_matches!(refused, Err(AppendError::TooLarge { limit: 5000, .. }));
     assert_eq!(bench.log().stats().backlog, 1);
 }
 
 pub(super) async fn a_closed_journal_refuses(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let a = bench.ingestor("a").await;
     let subscription = bench.subscribe().await;
     let last = bench.log().append(bench.event(&a, "last"));
     let (last, ()) = futures::future::join(last, bench.log().close()).await;
@@ -110,8 +81,7 @@ pub(super) async fn a_closed_journal_refuses(subject: Subject<'_>) {
     assert_eq!(waited, Err(AppendError::Closing));
     let fetched = subscription.fetch(&a, None, super::limit(1)).await;
     if subject.is_remote() {
-        let gone = matches!(fetched, Err(SubscriptionError::Unreachable(_)));
-        assert!(gone, "{fetched:?}");
+        assert_matches!(fetched, Err(SubscriptionError::Unreachable(_)));
     } else {
         assert_eq!(fetched, Err(SubscriptionError::Closing));
         assert_eq!(subscription.ready().await, Err(SubscriptionError::Closing));
@@ -119,9 +89,6 @@ pub(super) async fn a_closed_journal_refuses(subject: Subject<'_>) {
     bench.log().close().await;
     drop(subscription);
     bench.crash();
-    assert_eq!(
-        bench.log().stats().backlog,
-        u64::from(last.is_ok()),
-        "what was accepted is there"
-    );
+    let backlog = bench.log().stats().backlog;
+    assert_eq!(backlog, u64::from(last.is_ok()), "the accepted is there");
 }

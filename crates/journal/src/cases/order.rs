@@ -4,22 +4,21 @@ use std::{borrow::Cow, num::NonZeroU32, sync::Arc};
 
 use futures::FutureExt as _;
 
-use super::{Bench, Subject, bodies, commit, ended, fetch_all, limit, uid};
+use super::{
+    Bench, DAY, Subject, assert_ready, bodies, commit, ended, fetch_all, limit, spec_digest,
+    spec_text, uid,
+};
 use crate::{AppendError, End, FetchLimit};
 use base::{Event, SpecDigest};
 
 pub(super) async fn an_append_survives_a_power_cut(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let a = bench.ingestor("a").await;
     let event = bench.event(&a, "one");
     let id = bench.append(&a, "one").await;
     bench.crash();
     let subscription = bench.subscribe().await;
-    assert_eq!(
-        subscription.ready().await.unwrap(),
-        std::slice::from_ref(&a)
-    );
+    assert_ready(&*subscription, &a).await;
     let records = fetch_all(subscription.as_ref(), &a).await;
     assert_eq!(records.len(), 1);
     assert_eq!((records[0].id, &records[0].event), (id, &event));
@@ -29,8 +28,7 @@ pub(super) async fn an_append_survives_a_power_cut(subject: Subject<'_>) {
 
 pub(super) async fn headers_given_apart_are_those_of_the_event(subject: Subject<'_>) {
     let bench = Bench::new(subject);
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let a = bench.ingestor("a").await;
     let headers = ["one", "two"].map(|value| ("x-name", Cow::from(value)));
     let log = Arc::clone(bench.log.as_ref().unwrap());
     let event = bench.event(&a, "body");
@@ -47,9 +45,7 @@ pub(super) async fn headers_given_apart_are_those_of_the_event(subject: Subject<
 
 pub(super) async fn records_come_in_order_also_again(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
-    let (a, b) = (uid("a"), uid("b"));
-    bench.put_spec(&a).await;
-    bench.put_spec(&b).await;
+    let (a, b) = (bench.ingestor("a").await, bench.ingestor("b").await);
     let mut ids = Vec::new();
     for n in 0..40 {
         ids.push(bench.append(&a, &format!("a{n}")).await);
@@ -63,49 +59,32 @@ pub(super) async fn records_come_in_order_also_again(subject: Subject<'_>) {
         .filter(|n| ![7, 3, 0, 39].contains(n))
         .map(|n| format!("a{n}"))
         .collect();
-    assert_eq!(bodies(&fetch_all(subscription.as_ref(), &a).await), left);
-    assert_eq!(
-        bodies(&fetch_all(subscription.as_ref(), &a).await),
-        left,
-        "again"
-    );
+    for _ in 0..2 {
+        assert_eq!(bodies(&fetch_all(subscription.as_ref(), &a).await), left);
+    }
     drop(subscription);
     bench.crash();
     let subscription = bench.subscribe().await;
     let records = fetch_all(subscription.as_ref(), &a).await;
     assert_eq!(bodies(&records), left);
     assert!(records.is_sorted_by(|x, y| x.id.position < y.id.position));
-    let behind = subscription
-        .fetch(&a, Some(ids[36].position), limit(100))
-        .await
-        .unwrap()
-        .records;
-    assert_eq!(bodies(&behind), ["a37", "a38"]);
+    let behind = subscription.fetch(&a, Some(ids[36].position), limit(100));
+    assert_eq!(bodies(&behind.await.unwrap().records), ["a37", "a38"]);
     assert_eq!(fetch_all(subscription.as_ref(), &b).await.len(), 40);
     let next = bench.append(&a, "later").await;
-    assert!(
-        next.position > ids[39].position,
-        "positions are not used again"
-    );
+    assert!(next.position > ids[39].position, "no position is reused");
 }
 
 pub(super) async fn a_stalled_queue_delays_no_other(subject: Subject<'_>) {
     let bench = Bench::new(subject);
-    let (stalled, busy) = (uid("stalled"), uid("busy"));
-    bench.put_spec(&stalled).await;
-    bench.put_spec(&busy).await;
+    let stalled = bench.ingestor("stalled").await;
+    let busy = bench.ingestor("busy").await;
     let subscription = bench.subscribe().await;
-    for n in 0..20 {
-        bench.append(&stalled, &format!("s{n}")).await;
-    }
+    bench.append_many(&stalled, 20).await;
     for n in 0..100 {
         let id = bench.append(&busy, &format!("b{n}")).await;
-        let records = subscription
-            .fetch(&busy, None, limit(10))
-            .await
-            .unwrap()
-            .records;
-        assert_eq!(bodies(&records), [format!("b{n}")]);
+        let fetched = subscription.fetch(&busy, None, limit(10)).await.unwrap();
+        assert_eq!(bodies(&fetched.records), [format!("b{n}")]);
         commit(&*subscription, &busy, id, End::Observed).await;
     }
     bench.assert_counts(&busy, |tally| tally.observed, 100);
@@ -117,58 +96,34 @@ pub(super) async fn a_stalled_queue_delays_no_other(subject: Subject<'_>) {
 
 pub(super) async fn a_fetch_is_bounded(subject: Subject<'_>) {
     let bench = Bench::new(subject);
-    let a = uid("a");
-    bench.put_spec(&a).await;
+    let a = bench.ingestor("a").await;
     for _ in 0..5 {
         bench.append(&a, &"x".repeat(1000)).await;
     }
     let subscription = bench.subscribe().await;
     // Returns how many records came, and whether the queue had no more.
-    let fetch = |records, bytes| {
-        let limit = FetchLimit {
-            records: NonZeroU32::new(records).unwrap(),
-            bytes,
-        };
-        let subscription = Arc::clone(&subscription);
-        let a = a.clone();
-        async move {
-            let fetched = subscription.fetch(&a, None, limit).await.unwrap();
-            (fetched.records.len(), fetched.end)
-        }
+    let fetch = async |records, bytes| {
+        let records = NonZeroU32::new(records).unwrap();
+        let fetched = subscription.fetch(&a, None, FetchLimit { records, bytes });
+        let fetched = fetched.await.unwrap();
+        (fetched.records.len(), fetched.end)
     };
     assert_eq!(fetch(3, 1 << 20).await, (3, false));
     assert_eq!(fetch(100, 1 << 20).await, (5, true));
     assert_eq!(fetch(100, 0).await, (1, false), "at least one");
-    assert_eq!(
-        fetch(100, 1000).await,
-        (2, false),
-        "the record that passes the bytes is the last"
-    );
-    assert_eq!(
-        fetch(100, 5000).await,
-        (5, true),
-        "as many bytes as asked for, and no more"
-    );
-    let other = subscription
-        .fetch(&uid("never seen"), None, limit(5))
-        .await
-        .unwrap()
-        .records;
-    assert_eq!(other, []);
+    // The record that passes the bytes is the last. One that just reaches them isn't.
+    assert_eq!(fetch(100, 1000).await, (2, false));
+    assert_eq!(fetch(100, 5000).await, (5, true));
+    let unknown = subscription.fetch(&uid("never seen"), None, limit(5)).await;
+    assert_eq!(unknown.unwrap().records, []);
 }
 
 pub(super) async fn ready_names_each_queue_with_news_once(subject: Subject<'_>) {
     let bench = Bench::new(subject);
-    let (a, b) = (uid("a"), uid("b"));
-    bench.put_spec(&a).await;
-    bench.put_spec(&b).await;
+    let (a, b) = (bench.ingestor("a").await, bench.ingestor("b").await);
     bench.append(&a, "a0").await;
     let subscription = bench.subscribe().await;
-    assert_eq!(
-        subscription.ready().await.unwrap(),
-        std::slice::from_ref(&a),
-        "what was there before"
-    );
+    assert_ready(&*subscription, &a).await;
     assert!(subscription.ready().now_or_never().is_none(), "no news");
     let waiting = subscription.ready();
     let (ready, _) = futures::future::join(waiting, bench.append(&b, "b0")).await;
@@ -182,42 +137,33 @@ pub(super) async fn ready_names_each_queue_with_news_once(subject: Subject<'_>) 
 pub(super) async fn specs_are_kept_as_long_as_a_record_needs_them(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
     let a = uid("a");
-    let unknown = bench.log().append(bench.event(&a, "x")).await;
-    assert!(
-        matches!(unknown, Err(AppendError::UnknownSpec(_))),
-        "{unknown:?}"
-    );
-    let first = bench.put_spec(&a).await;
-    assert_eq!(bench.put_spec(&a).await, first, "again");
+    let unknown = bench.try_append(&a, "x").await;
+    assert_matches!(unknown, Err(AppendError::UnknownSpec(_)));
+    let first = spec_digest(&a);
+    for _ in 0..2 {
+        let stored = bench.log().put_spec(&a, spec_text(&a).into()).await;
+        assert_eq!(stored, Ok(first));
+    }
     let id = bench.append(&a, "old").await;
-    let second = bench
-        .log()
-        .put_spec(&a, "{\"second\":1}".into())
-        .await
-        .unwrap();
+    let second = bench.log().put_spec(&a, "{\"second\":1}".into()).await;
+    let second = second.unwrap();
     assert_eq!(second, SpecDigest::of("{\"second\":1}"));
     for round in 0..3 {
-        assert_eq!(
-            bench.log().spec_in_force(&a).map(|spec| spec.digest),
-            Some(second),
-            "{round}"
-        );
+        let in_force = bench.log().spec_in_force(&a).unwrap();
+        assert_eq!(in_force.digest, second, "{round}");
         let subscription = bench.subscribe().await;
         let text = subscription.spec(first).await.unwrap();
-        assert_eq!(text.as_deref(), Some(super::spec_text(&a).as_str()));
-        super::advance(subject.clock(), super::DAY);
+        assert_eq!(text.as_deref(), Some(spec_text(&a).as_str()));
+        subject.clock().advance(DAY);
         bench.crash();
     }
     let subscription = bench.subscribe().await;
     commit(&*subscription, &a, id, End::Filtered).await;
-    super::advance(subject.clock(), super::DAY);
+    subject.clock().advance(DAY);
     drop(subscription);
     bench.crash();
     let subscription = bench.subscribe().await;
-    assert_eq!(
-        subscription.spec(first).await,
-        Ok(None),
-        "no record names it, and another is in force"
-    );
+    // No record names the first spec, and another is in force.
+    assert_eq!(subscription.spec(first).await, Ok(None));
     assert!(subscription.spec(second).await.unwrap().is_some());
 }
