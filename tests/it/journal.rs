@@ -48,6 +48,13 @@ fn clock() -> ManualClock {
     ManualClock::at(NOW)
 }
 
+fn power_fails_after(operations: u64) -> Faults {
+    Faults {
+        crash_after: Some(operations),
+        ..Faults::default()
+    }
+}
+
 #[derive(Debug)]
 struct OnDisk {
     dir: PathBuf,
@@ -92,10 +99,7 @@ impl Storage for Simulated {
     }
 
     fn cut_power(&self) {
-        self.disk.set_faults(Faults {
-            crash_after: Some(0),
-            ..Faults::default()
-        });
+        self.disk.set_faults(power_fails_after(0));
     }
 
     fn clock(&self) -> &ManualClock {

@@ -8,12 +8,12 @@ use std::{
     collections::BTreeMap,
     num::NonZeroU32,
     panic::{AssertUnwindSafe, catch_unwind},
+    pin::pin,
     sync::Arc,
-    task::{Context, Poll},
     time::Duration,
 };
 
-use futures::{FutureExt as _, future::BoxFuture, task::noop_waker};
+use futures::{FutureExt as _, future::BoxFuture};
 use zen_fabric::{
     api::SpecDigest,
     journal::{
@@ -30,11 +30,11 @@ use zen_fabric::{
     },
 };
 
-use super::model::{Fate, Model, end_of, number_of};
+use super::{
+    model::{Fate, INGESTORS, Model, Sent, end_of, number_of},
+    power_fails_after,
+};
 use crate::common::{self, assert_matches, journal::delivery_key};
-
-/// Number of Ingestors whose events each random test history has.
-const INGESTORS: usize = 3;
 
 /// A call to the journal whose answer has not arrived yet.
 struct PendingCall {
@@ -45,10 +45,12 @@ struct PendingCall {
 #[derive(Clone)]
 enum Operation {
     Append(usize),
-    /// Sends an event with the idempotency key of an earlier event, whose number is the first value here. The
-    /// second value says whether the payload is the same too. If it is, the journal must recognize a repeated
-    /// delivery; if not, it must refuse the event.
-    Redeliver(usize, bool),
+    /// Sends the idempotency key of event number `n` again. With the same payload the journal must recognize a repeated
+    /// delivery, and with another one it must refuse the event.
+    Redeliver {
+        n: usize,
+        same: bool,
+    },
     Commit(Vec<usize>),
     Replay(usize, LetterId),
     PutSpec,
@@ -99,15 +101,6 @@ fn limit() -> FetchLimit {
     }
 }
 
-/// Polls a future once, and returns its result if it has one. No waker is needed, because the journal only works
-/// when the test calls `step`.
-fn poll<T>(future: &mut BoxFuture<'static, T>) -> Option<T> {
-    match future.poll_unpin(&mut Context::from_waker(&noop_waker())) {
-        Poll::Ready(value) => Some(value),
-        Poll::Pending => None,
-    }
-}
-
 impl History {
     fn new(seed: u64, mutant: Option<Mutant>) -> Self {
         let mut random = Seeded::new(seed);
@@ -138,8 +131,8 @@ impl History {
     }
 
     fn run(&mut self) {
-        for life in 0..4 {
-            self.model.run = life;
+        for run in 0..4 {
+            self.model.run = run;
             if !self.open() {
                 continue;
             }
@@ -162,29 +155,20 @@ impl History {
                     break;
                 }
             }
-            if self.random.chance(30) {
-                self.kill();
-            } else {
-                self.power_cut();
+            let keeps_power = self.random.chance(30);
+            self.kill();
+            if !keeps_power {
+                self.disk.crash();
             }
         }
         self.model.run += 1;
         assert!((0..50).any(|_| self.open()), "it opens in the end");
     }
 
-    fn power_cut(&mut self) {
-        self.kill();
-        self.disk.crash();
-    }
-
     /// Simulates that the process ends but the machine keeps running: the next process can read everything that was
     /// written, even if it was not synced.
     fn kill(&mut self) {
-        let faults = Faults {
-            crash_after: Some(0),
-            ..Faults::default()
-        };
-        self.disk.set_faults(faults);
+        self.disk.set_faults(power_fails_after(0));
         self.subscription = None;
         self.pending.clear();
         self.wal = None;
@@ -196,19 +180,11 @@ impl History {
     fn open(&mut self) -> bool {
         // Some crashes come while a log is read.
         if self.random.chance(20) {
-            let faults = Faults {
-                crash_after: Some(self.random.below(12)),
-                ..Faults::default()
-            };
-            self.disk.set_faults(faults);
+            let operations = self.random.below(12);
+            self.disk.set_faults(power_fails_after(operations));
         }
-        let disk = Arc::new(self.disk.clone());
-        let wal = Wal::open_manual(
-            disk,
-            self.options.clone(),
-            Arc::new(self.clock.clone()),
-            self.seed,
-        );
+        let (disk, clock) = (Arc::new(self.disk.clone()), Arc::new(self.clock.clone()));
+        let wal = Wal::open_manual(disk, self.options.clone(), clock, self.seed);
         if self.disk.is_down() {
             drop(wal);
             self.disk.crash();
@@ -217,26 +193,24 @@ impl History {
         self.disk.set_faults(Faults::default());
         let wal = wal.expect("the log opens");
         assert_eq!(wal.stats().damaged, 0, "nothing was damaged");
-        self.wal = Some(wal);
+        self.wal = Some(Arc::clone(&wal));
         for ingestor in 0..INGESTORS {
-            let wal = self.wal();
-            let put = async move {
-                wal.put_spec(&uid(ingestor), spec_text(ingestor).into())
-                    .await
-            };
-            self.drive(put.boxed()).expect("a spec is put");
+            let put = wal.put_spec(&uid(ingestor), spec_text(ingestor).into());
+            self.drive(put).expect("a spec is put");
         }
         self.subscribe();
         for ingestor in 0..INGESTORS {
-            self.compare(ingestor, true);
+            self.compare(ingestor);
         }
         true
     }
 
-    /// Lets the journal work step by step until the future has a result.
-    fn drive<T>(&mut self, mut future: BoxFuture<'static, T>) -> T {
+    /// Lets the journal work step by step until the future has a result. No waker is needed, because the journal
+    /// only works in `step`.
+    fn drive<T>(&self, future: impl Future<Output = T>) -> T {
+        let mut future = pin!(future);
         for _ in 0..100 {
-            if let Some(value) = poll(&mut future) {
+            if let Some(value) = future.as_mut().now_or_never() {
                 return value;
             }
             self.wal().step();
@@ -248,85 +222,59 @@ impl History {
     fn subscribe(&mut self) {
         let buckets = (0..INGESTORS).map(|ingestor| Bucket::of(&uid(ingestor)));
         let claims = subscriber::claims(buckets);
-        let wal = self.wal();
-        let subscribe = async move { subscriber::subscribe(wal.as_ref(), "core#1", claims).await };
-        let subscription = self.drive(subscribe.boxed());
+        let subscription = self.drive(subscriber::subscribe(&*self.wal(), "core#1", claims));
         if let Ok(subscription) = subscription {
             let epoch = subscription.epoch(Bucket::of(&uid(0))).unwrap().0;
             assert!(epoch > self.model.epoch, "an epoch came twice");
             self.model.epoch = epoch;
             if let Some(old) = self.subscription.replace(subscription) {
-                let late = ended(0, Position(1));
-                let fenced = async move { old.commit(&uid(0), vec![late]).await };
-                let fenced = self.drive(fenced.boxed());
+                let fenced = self.drive(old.commit(&uid(0), vec![ended(0, Position(1))]));
                 assert_matches!(fenced, Err(SubscriptionError::Fenced(_)));
             }
         }
     }
 
-    fn fetch(&mut self, ingestor: usize) -> Option<Vec<Record>> {
-        let subscription = Arc::clone(self.subscription.as_ref()?);
-        let all = async move {
-            let mut records: Vec<Record> = Vec::new();
-            loop {
-                let after = records.last().map(|record| record.id.position);
-                let more = subscription
-                    .fetch(&uid(ingestor), after, limit())
-                    .await
-                    .ok()?;
-                records.extend(more.records);
-                if more.end {
-                    return Some(records);
-                }
+    fn fetch_all(&self, ingestor: usize) -> Vec<Record> {
+        let subscription = self.subscription.as_ref().unwrap();
+        let mut records: Vec<Record> = Vec::new();
+        loop {
+            let after = records.last().map(|record| record.id.position);
+            let fetched = self.drive(subscription.fetch(&uid(ingestor), after, limit()));
+            let fetched = fetched.expect("a disk without faults");
+            records.extend(fetched.records);
+            if fetched.end {
+                return records;
             }
-        };
-        self.drive(all.boxed())
+        }
     }
 
-    /// Checks that the journal has the events and counters of an Ingestor that the test's model of the journal
-    /// expects. If no call to the journal is under way (`settled`), an event may be missing that the test tried to
-    /// mark as processed without getting an answer: the journal has then done so.
-    fn compare(&mut self, ingestor: usize, settled: bool) {
-        let records = self.fetch(ingestor).expect("a disk without faults");
-        self.model
-            .check_served(ingestor, INGESTORS, &records, settled);
+    /// Checks that the journal has the events, counters, keys and dead letters of an Ingestor that the model
+    /// expects. No call to the journal may be under way.
+    fn compare(&mut self, ingestor: usize) {
+        let records = self.fetch_all(ingestor);
+        self.model.check_served(ingestor, &records);
+        let subscription = self.subscription.as_ref().unwrap();
         for record in &records {
-            let subscription = Arc::clone(self.subscription.as_ref().unwrap());
-            let digest = record.event.spec;
-            let spec = self.drive(async move { subscription.spec(digest).await }.boxed());
-            assert_eq!(
-                spec.unwrap().as_deref(),
-                Some(spec_text(ingestor).as_str()),
-                "the spec of {}",
-                record.id
-            );
+            let spec = self.drive(subscription.spec(record.event.spec)).unwrap();
+            assert_eq!(spec, Some(spec_text(ingestor).into()), "of {}", record.id);
         }
-        let expected = self.model.tally(ingestor, INGESTORS);
+        // The model doesn't know items, bytes and times.
         let tally = self.wal().tally(&uid(ingestor));
-        let counts = |tally: &Tally| {
-            [
-                tally.requests,
-                tally.replays,
-                tally.observed,
-                tally.filtered,
-                tally.deduplicated,
-                tally.dead_lettered,
-                tally.damaged,
-                tally.backlog,
-            ]
+        let expected = Tally {
+            items: tally.items,
+            backlog_bytes: tally.backlog_bytes,
+            last_accepted_at: tally.last_accepted_at,
+            ..self.model.tally(ingestor)
         };
-        assert_eq!(counts(&tally), counts(&expected), "the tally of {ingestor}");
-        let text = self
-            .wal()
-            .spec_in_force(&uid(ingestor))
-            .map(|spec| spec.text.to_string());
-        assert_eq!(text, Some(spec_text(ingestor)));
+        assert_eq!(tally, expected, "the tally of {ingestor}");
+        let in_force = self.wal().spec_in_force(&uid(ingestor)).unwrap();
+        assert_eq!(*in_force.text, spec_text(ingestor));
         self.compare_keys(ingestor);
         self.compare_letters(ingestor);
     }
 
     fn compare_keys(&mut self, ingestor: usize) {
-        for n in (ingestor..self.model.sent.len()).step_by(INGESTORS) {
+        for n in self.model.numbers_of(ingestor) {
             let sent = self.model.sent[n].clone();
             let (Fate::Stored(id), true) = (sent.fate, sent.event.key.is_some()) else {
                 continue;
@@ -334,8 +282,7 @@ impl History {
             if !self.random.chance(20) {
                 continue;
             }
-            let wal = self.wal();
-            let again = self.drive(async move { wal.append(sent.event).await }.boxed());
+            let again = self.drive(self.wal().append(sent.event));
             assert!(
                 matches!(&again, Ok(Appended::Replayed(seen)) if seen.record == id),
                 "event {n}: {again:?}"
@@ -344,13 +291,9 @@ impl History {
     }
 
     fn compare_letters(&mut self, ingestor: usize) {
-        let wal = self.wal();
-        let all = self.drive(async move { wal.letters(None, 10_000).await }.boxed());
-        let letters: BTreeMap<RecordId, _> = all
-            .into_iter()
-            .map(|letter| (letter.id.record, letter))
-            .collect();
-        for n in (ingestor..self.model.sent.len()).step_by(INGESTORS) {
+        let letters = self.drive(self.wal().letters(None, 10_000)).into_iter();
+        let letters: BTreeMap<_, _> = letters.map(|letter| (letter.id.record, letter)).collect();
+        for n in self.model.numbers_of(ingestor) {
             let sent = self.model.sent[n].clone();
             let Fate::Stored(id) = sent.fate else {
                 continue;
@@ -359,16 +302,12 @@ impl History {
             let letter = letters.get(&id);
             assert_eq!(letter.is_some(), expected, "the dead letter of event {n}");
             if let Some(letter) = letter {
-                let (wal, id) = (self.wal(), letter.id);
-                let whole = self.drive(async move { wal.letter(id).await }.boxed());
+                let whole = self.drive(self.wal().letter(letter.id));
                 let whole = whole.expect("a letter that is listed can be read");
                 assert_eq!(whole.event, sent.event);
                 assert_eq!(whole.summary(), *letter);
-                assert!(
-                    letter.replayed || !self.model.replayed.contains(&letter.id),
-                    "the mark of {:?}",
-                    letter.id
-                );
+                let was_replayed = self.model.replayed.contains(&letter.id);
+                assert!(letter.replayed || !was_replayed, "the mark of {letter:?}");
             }
         }
     }
@@ -414,7 +353,7 @@ impl History {
     fn start_call(&mut self, operation: Operation, answer: BoxFuture<'static, Answer>) {
         let mut call = PendingCall { answer, operation };
         // The first poll stages the call, unless that is answered at once.
-        match poll(&mut call.answer) {
+        match (&mut call.answer).now_or_never() {
             Some(answer) => self.record_answer(call.operation, answer),
             None => self.pending.push(call),
         }
@@ -424,36 +363,28 @@ impl History {
         let n = self.model.sent.len();
         let event = self.event(n);
         assert_eq!(self.model.record_sent(event.clone()), n);
+        self.start_append(Operation::Append(n), event);
+    }
+
+    fn start_append(&mut self, operation: Operation, event: Event) {
         let wal = self.wal();
-        self.start_call(
-            Operation::Append(n),
-            async move { Answer::Append(wal.append(event).await) }.boxed(),
-        );
+        let append = async move { Answer::Append(wal.append(event).await) };
+        self.start_call(operation, append.boxed());
     }
 
     fn redeliver(&mut self) {
         let n = self.random.index(self.model.sent.len());
-        let Some(sent) = self
-            .model
-            .sent
-            .get(n)
-            .filter(|sent| sent.event.key.is_some() && sent.fate != Fate::Dead)
-        else {
+        let is_repeatable =
+            |sent: &&Sent| sent.event.key.is_some() && matches!(sent.fate, Fate::Stored(_));
+        let Some(sent) = self.model.sent.get(n).filter(is_repeatable) else {
             return;
         };
-        if !matches!(sent.fate, Fate::Stored(_)) {
-            return;
-        }
         let mut event = sent.event.clone();
         let same = self.random.chance(70);
         if !same {
             event.payload = PayloadDigest([9; 32]);
         }
-        let wal = self.wal();
-        self.start_call(
-            Operation::Redeliver(n, same),
-            async move { Answer::Append(wal.append(event).await) }.boxed(),
-        );
+        self.start_append(Operation::Redeliver { n, same }, event);
     }
 
     fn put_spec_again(&mut self) {
@@ -471,16 +402,14 @@ impl History {
         let Some(subscription) = self.subscription.clone() else {
             return;
         };
-        let queue = subscription.clone();
-        let fetched =
-            self.drive(async move { queue.fetch(&uid(ingestor), None, limit()).await }.boxed());
+        let fetched = self.drive(subscription.fetch(&uid(ingestor), None, limit()));
         let Ok(fetched) = fetched else { return };
         let mut chosen = Vec::new();
         let mut ends = Vec::new();
         for record in fetched.records {
             let n = number_of(&record);
             assert_eq!(record.event, self.model.sent[n].event, "event {n}");
-            self.model.record_stored(n, record.id);
+            self.model.record_served(n, record.id);
             if self.random.chance(70) {
                 self.model.sent[n].is_commit_tried = true;
                 chosen.push(n);
@@ -492,8 +421,7 @@ impl History {
     }
 
     fn replay(&mut self) {
-        let wal = self.wal();
-        let letters = self.drive(async move { wal.letters(None, 100).await }.boxed());
+        let letters = self.drive(self.wal().letters(None, 100));
         let Some(letter) = letters.get(self.random.index(letters.len())) else {
             return;
         };
@@ -503,7 +431,7 @@ impl History {
             return;
         }
         let (wal, id) = (self.wal(), letter.id);
-        let letter = self.drive(async move { wal.letter(id).await }.boxed());
+        let letter = self.drive(wal.letter(id));
         // Reading the letter fails if the disk does.
         let Some(letter) = letter else { return };
         let event = Event {
@@ -513,11 +441,8 @@ impl History {
             ..letter.event
         };
         self.model.record_sent(event.clone());
-        let wal = self.wal();
-        self.start_call(
-            Operation::Replay(n, id),
-            async move { Answer::Replay(wal.replay(event, false).await) }.boxed(),
-        );
+        let replay = async move { Answer::Replay(wal.replay(event, false).await) };
+        self.start_call(Operation::Replay(n, id), replay.boxed());
     }
 
     /// Takes the answers that the journal has given to earlier calls, and notes them in the test's model of the
@@ -525,7 +450,7 @@ impl History {
     fn collect_answers(&mut self) {
         let (mut successes, mut failures) = (Vec::new(), Vec::new());
         for mut call in std::mem::take(&mut self.pending) {
-            match poll(&mut call.answer) {
+            match (&mut call.answer).now_or_never() {
                 Some(answer) if answer.is_ok() => successes.push((call.operation, answer)),
                 Some(answer) => failures.push((call.operation, answer)),
                 None => self.pending.push(call),
@@ -538,30 +463,23 @@ impl History {
 
     fn record_answer(&mut self, operation: Operation, answer: Answer) {
         match (operation, answer) {
-            (Operation::Append(n), Answer::Append(Ok(Appended::Accepted(id))))
-            | (Operation::Replay(n, _), Answer::Replay(Ok(id)))
-                if matches!(self.model.sent[n].event.origin, Origin::Request) =>
-            {
+            (Operation::Append(n), Answer::Append(Ok(Appended::Accepted(id)))) => {
                 self.model.record_acknowledged(n, id);
             }
             (Operation::Replay(n, letter), Answer::Replay(Ok(id))) => {
                 self.model.record_acknowledged(n, id);
                 self.model.replayed.push(letter);
             }
-            (
-                Operation::Append(n),
-                Answer::Append(Err(AppendError::Disk(_) | AppendError::NoSpace)),
-            )
-            | (
-                Operation::Replay(n, _),
-                Answer::Replay(Err(AppendError::Disk(_) | AppendError::NoSpace)),
-            ) => {
+            (Operation::Append(n), Answer::Append(Err(error)))
+            | (Operation::Replay(n, _), Answer::Replay(Err(error)))
+                if matches!(error, AppendError::Disk(_) | AppendError::NoSpace) =>
+            {
                 self.model.sent[n].fate = Fate::Failed;
             }
             (Operation::Replay(n, _), Answer::Replay(Err(AppendError::AlreadyReplayed))) => {
                 self.model.sent[n].fate = Fate::Dead;
             }
-            (Operation::Redeliver(n, same), Answer::Append(result)) => {
+            (Operation::Redeliver { n, same }, Answer::Append(result)) => {
                 let Fate::Stored(id) = self.model.sent[n].fate else {
                     return;
                 };
@@ -576,8 +494,7 @@ impl History {
             }
             (Operation::Commit(chosen), Answer::Commit(result)) => match result {
                 Ok(()) => {
-                    // All of these have ends now, whether this commit wrote them or
-                    // an earlier one did.
+                    // All of these have ends now, whether this commit wrote them or an earlier one did.
                     for n in chosen {
                         self.model.sent[n].is_committed = true;
                     }
@@ -625,9 +542,8 @@ fn run_history(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
 }
 
 fn env_number(name: &str) -> Option<u64> {
-    std::env::vars()
-        .find(|(key, _)| key == name)
-        .and_then(|(_, value)| value.parse().ok())
+    let (_, value) = std::env::vars().find(|(key, _)| key == name)?;
+    value.parse().ok()
 }
 
 #[test]
@@ -674,13 +590,10 @@ fn planted_mistakes_that_hide_are_found() {
 
 fn assert_found(mutants: &[(Mutant, u64)]) {
     for &(mutant, within) in mutants {
-        let found = (0..within).find_map(|seed| {
-            run_history(seed, Some(mutant))
-                .err()
-                .map(|error| (seed, error))
-        });
-        let (seed, error) =
-            found.unwrap_or_else(|| panic!("{mutant:?} was not found in {within} histories"));
+        let failure = |seed| Some((seed, run_history(seed, Some(mutant)).err()?));
+        let Some((seed, error)) = (0..within).find_map(failure) else {
+            panic!("{mutant:?} was not found in {within} histories");
+        };
         println!("{mutant:?}: found by history {seed}: {error}");
     }
 }

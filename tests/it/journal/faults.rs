@@ -5,8 +5,8 @@ use std::{sync::Arc, time::Duration};
 use zen_fabric::{
     api::SpecDigest,
     journal::{
-        AppendError, Appended, Bucket, Event, IngestorUid, Journal, Key, KeyHash, Record,
-        Subscription, SubscriptionError,
+        AppendError, Appended, Bucket, Event, IngestorUid, Journal, Key, Record, Subscription,
+        SubscriptionError,
         wal::{OpenError, Options, RecoverError, Wal, disk::Disk as _},
     },
     testing::{
@@ -16,9 +16,10 @@ use zen_fabric::{
     },
 };
 
+use super::clock;
 use crate::common::{
     self, assert_contains, assert_matches,
-    journal::{NOW, assert_tally_adds_up, dead_letter, fetch_all, fetch_limit, observed},
+    journal::{assert_tally_adds_up, dead_letter, delivery_key, fetch_all, fetch_limit, observed},
 };
 
 fn uid() -> IngestorUid {
@@ -44,9 +45,24 @@ fn options() -> Options {
     }
 }
 
-fn open(disk: &SimDisk, clock: &ManualClock) -> Result<Arc<Wal>, OpenError> {
+/// Opens the journal on a disk. Its clock stands still.
+fn open(disk: &SimDisk) -> Result<Arc<Wal>, OpenError> {
+    Wal::open_on(Arc::new(disk.clone()), options(), Arc::new(clock()), 1)
+}
+
+/// Opens the journal on a disk, and stores the decision spec of the tests' events.
+async fn start(disk: &SimDisk, options: Options, clock: &ManualClock) -> Arc<Wal> {
     let (disk, clock) = (Arc::new(disk.clone()), Arc::new(clock.clone()));
-    Wal::open_on(disk, options(), clock, 1)
+    let journal = Wal::open_on(disk, options, clock, 1).unwrap();
+    journal.put_spec(&uid(), "{}".into()).await.unwrap();
+    journal
+}
+
+fn fail_syncs(disk: &SimDisk) {
+    disk.set_faults(Faults {
+        sync: 100,
+        ..Faults::default()
+    });
 }
 
 async fn subscribe(journal: &Wal) -> Arc<dyn Subscription> {
@@ -80,11 +96,10 @@ fn counts(journal: &Wal) -> (u64, u64, u64, u64) {
 }
 
 /// Creates a journal with `records` events, three of which are processed, and closes it. Its newest file contains
-/// no events, only a summary of the state. Returns the simulated disk and the clock.
-async fn filled_disk(records: usize) -> (SimDisk, ManualClock) {
-    let (disk, clock) = (SimDisk::new(1), ManualClock::at(NOW));
-    let journal = open(&disk, &clock).unwrap();
-    journal.put_spec(&uid(), "{}".into()).await.unwrap();
+/// no events, only a summary of the state. Returns the simulated disk.
+async fn filled_disk(records: usize) -> SimDisk {
+    let disk = SimDisk::new(1);
+    let journal = start(&disk, options(), &clock()).await;
     for n in 0..records {
         journal.append(event(n)).await.unwrap();
     }
@@ -93,14 +108,14 @@ async fn filled_disk(records: usize) -> (SimDisk, ManualClock) {
     drop(subscription);
     journal.close().await;
     drop(journal);
-    drop(open(&disk, &clock).unwrap());
-    (disk, clock)
+    drop(open(&disk).unwrap());
+    disk
 }
 
 #[tokio::test]
 async fn failed_read_is_no_queue_end() {
-    let (disk, clock) = filled_disk(40).await;
-    let journal = open(&disk, &clock).unwrap();
+    let disk = filled_disk(40).await;
+    let journal = open(&disk).unwrap();
     let subscription = subscribe(&journal).await;
     let reads = |reads| {
         disk.set_faults(Faults {
@@ -125,8 +140,8 @@ async fn failed_read_is_no_queue_end() {
 
 #[tokio::test]
 async fn blank_read_loses_nothing() {
-    let (disk, clock) = filled_disk(40).await;
-    let journal = open(&disk, &clock).unwrap();
+    let disk = filled_disk(40).await;
+    let journal = open(&disk).unwrap();
     let subscription = subscribe(&journal).await;
     let all = served(&subscription).await;
     let blank = || {
@@ -146,30 +161,21 @@ async fn blank_read_loses_nothing() {
     assert_matches!(failed, Err(SubscriptionError::Disk(_)));
     assert_eq!(subscription.commit(&uid(), vec![dead]).await, Ok(()));
     let tally = journal.tally(&uid());
-    assert_eq!(
-        (tally.dead_lettered, tally.damaged, tally.backlog),
-        (1, 0, 36)
-    );
+    assert_eq!((tally.dead_lettered, counts(&journal)), (1, (40, 3, 0, 36)));
     journal.close().await;
 }
 
 #[tokio::test]
 async fn damaged_record_is_skipped() {
-    let (disk, clock) = filled_disk(40).await;
-    let (name, offset) = disk
-        .files()
-        .into_iter()
-        .find_map(|(name, _)| {
-            // Find the body of event 20.
-            let at = disk
-                .contents(&name)
-                .windows(300)
-                .position(|bytes| bytes.iter().all(|byte| *byte == 20));
-            Some((name, at?))
-        })
-        .unwrap();
+    let disk = filled_disk(40).await;
+    let find_body_20 = |(name, _): (String, usize)| {
+        let contents = disk.contents(&name);
+        let offset = contents.windows(300).position(|bytes| bytes == [20; 300])?;
+        Some((name, offset))
+    };
+    let (name, offset) = disk.files().into_iter().find_map(find_body_20).unwrap();
     assert!(disk.damage(&name, offset + 150));
-    let journal = open(&disk, &clock).unwrap();
+    let journal = open(&disk).unwrap();
     for _ in 0..2 {
         let subscription = subscribe(&journal).await;
         let ids = served_numbers(&subscription).await;
@@ -181,7 +187,7 @@ async fn damaged_record_is_skipped() {
     journal.close().await;
     drop(journal);
     // The lost record stays counted long after its segment was removed.
-    let journal = open(&disk, &clock).unwrap();
+    let journal = open(&disk).unwrap();
     let subscription = subscribe(&journal).await;
     commit(&subscription, &served(&subscription).await).await;
     for n in 40..120 {
@@ -191,20 +197,20 @@ async fn damaged_record_is_skipped() {
     drop(subscription);
     journal.close().await;
     drop(journal);
-    let journal = open(&disk, &clock).unwrap();
+    let journal = open(&disk).unwrap();
     assert_eq!(counts(&journal), (120, 119, 1, 0));
 }
 
 #[tokio::test]
 async fn missing_segment_stops_the_start() {
-    let (disk, clock) = filled_disk(120).await;
+    let disk = filled_disk(120).await;
     let names: Vec<String> = disk.files().into_iter().map(|(name, _)| name).collect();
     assert!(names.len() >= 5, "{names:?}");
     let (older, missing) = (&names[1], &names[2]);
     let whole = disk.fork();
     disk.remove(missing).unwrap();
     let before = disk.files();
-    let refused = open(&disk, &clock);
+    let refused = open(&disk);
     let Err(OpenError::Recover(error @ RecoverError::Missing { .. })) = refused else {
         panic!("{refused:?}");
     };
@@ -213,13 +219,13 @@ async fn missing_segment_stops_the_start() {
     assert_contains(&message, older);
     assert_eq!(disk.files(), before, "nothing was changed");
     // After the missing segment is put back, everything is served.
-    let journal = open(&whole, &clock).unwrap();
+    let journal = open(&whole).unwrap();
     assert_eq!(served(&subscribe(&journal).await).await.len(), 117);
     // Without it, the older segments can be moved away; what they held is counted as lost.
     for name in &names[..2] {
         disk.remove(name).unwrap();
     }
-    let journal = open(&disk, &clock).unwrap();
+    let journal = open(&disk).unwrap();
     let tally = journal.tally(&uid());
     assert_tally_adds_up(&tally);
     assert!(tally.damaged > 0 && tally.backlog > 0, "{tally:?}");
@@ -227,19 +233,16 @@ async fn missing_segment_stops_the_start() {
 
 #[tokio::test]
 async fn bit_flips_keep_the_sums() {
-    let (disk, clock) = filled_disk(40).await;
+    let disk = filled_disk(40).await;
     let files: Vec<(String, usize)> = disk.files();
     let mut damaged = 0;
     for (name, _) in &files {
-        let used = disk
-            .contents(name)
-            .iter()
-            .rposition(|byte| *byte != 0)
-            .map_or(0, |last| last + 1);
+        let last_used = disk.contents(name).iter().rposition(|byte| *byte != 0);
+        let used = last_used.map_or(0, |last| last + 1);
         for offset in (0..used).step_by(37) {
             let disk = disk.fork();
             assert!(disk.damage(name, offset));
-            let Ok(journal) = open(&disk, &clock) else {
+            let Ok(journal) = open(&disk) else {
                 panic!("{name} at {offset}: one flipped bit must not close the log");
             };
             let subscription = subscribe(&journal).await;
@@ -265,20 +268,17 @@ async fn bit_flips_keep_the_sums() {
 
 #[tokio::test]
 async fn full_disk_refuses_and_recovers() {
-    let (disk, clock) = (SimDisk::new(1), ManualClock::at(NOW));
+    let (disk, clock) = (SimDisk::new(1), clock());
     // The last sixteenth of 32 KiB is left for commits when no other segment fits on the disk.
     let options = Options {
         segment_bytes: 32 << 10,
         ..options()
     };
-    let journal =
-        Wal::open_on(Arc::new(disk.clone()), options, Arc::new(clock.clone()), 1).unwrap();
-    journal.put_spec(&uid(), "{}".into()).await.unwrap();
-    let capacity = |capacity| Faults {
-        capacity,
+    let journal = start(&disk, options, &clock).await;
+    disk.set_faults(Faults {
+        capacity: Some(150_000),
         ..Faults::default()
-    };
-    disk.set_faults(capacity(Some(150_000)));
+    });
     let mut accepted = 0;
     let refused = loop {
         match journal.append(event(accepted)).await {
@@ -313,24 +313,18 @@ async fn full_disk_refuses_and_recovers() {
 
 #[tokio::test]
 async fn failed_sync_is_never_served() {
-    let (disk, clock) = (SimDisk::new(3), ManualClock::at(NOW));
-    let journal = open(&disk, &clock).unwrap();
-    journal.put_spec(&uid(), "{}".into()).await.unwrap();
+    let (disk, clock) = (SimDisk::new(3), clock());
+    let mut journal = start(&disk, options(), &clock).await;
     journal.append(event(0)).await.unwrap();
-    disk.set_faults(Faults {
-        sync: 100,
-        ..Faults::default()
-    });
+    fail_syncs(&disk);
     let refused = journal.append(event(1)).await;
     assert_matches!(refused, Err(AppendError::Disk(_)));
     let still = journal.append(event(2)).await;
     assert_matches!(still, Err(AppendError::Disk(_)));
     let claims = subscriber::claims([Bucket(0)]);
     let subscription = subscriber::subscribe(journal.as_ref(), "x#1", claims).await;
-    assert!(
-        matches!(subscription, Err(SubscriptionError::Disk(_))),
-        "an epoch that is not durable is not handed out"
-    );
+    // An epoch that is not durable is not handed out.
+    assert_matches!(subscription, Err(SubscriptionError::Disk(_)));
     disk.set_faults(Faults::default());
     for n in 0..2000 {
         match journal.append(event(3)).await {
@@ -340,17 +334,13 @@ async fn failed_sync_is_never_served() {
         clock.advance(Duration::from_millis(300));
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    for round in 0..2 {
-        let journal = if round == 0 {
-            Arc::clone(&journal)
-        } else {
-            open(&disk, &clock).unwrap()
-        };
+    for _ in 0..2 {
         let subscription = subscribe(&journal).await;
         assert_eq!(served_numbers(&subscription).await, [0, 3]);
         assert_eq!(journal.stats().damaged, 0);
         drop(subscription);
         journal.close().await;
+        journal = open(&disk).unwrap();
     }
 }
 
@@ -362,29 +352,23 @@ async fn failed_sync_is_never_served() {
 async fn failed_sync_is_rewritten_on_start() {
     let keyed = || Event {
         key: Some(Key {
-            hash: KeyHash([7; 16]),
-            window: Duration::from_hours(24),
             named: true,
+            ..delivery_key("k")
         }),
         ..event(1)
     };
     let mut replayed = 0;
     for seed in 0..20 {
-        let (disk, clock) = (SimDisk::new(seed), ManualClock::at(NOW));
-        let journal = open(&disk, &clock).unwrap();
-        journal.put_spec(&uid(), "{}".into()).await.unwrap();
-        disk.set_faults(Faults {
-            sync: 100,
-            ..Faults::default()
-        });
+        let disk = SimDisk::new(seed);
+        let journal = start(&disk, options(), &clock()).await;
+        fail_syncs(&disk);
         let refused = journal.append(keyed()).await;
         assert_matches!(refused, Err(AppendError::Disk(_)));
-        // Only the process is started again, not the machine, so the refused write
-        // can still be read.
+        // Only the process is started again, not the machine, so the refused write can still be read.
         journal.close().await;
         drop(journal);
         disk.set_faults(Faults::default());
-        let journal = open(&disk, &clock).unwrap();
+        let journal = open(&disk).unwrap();
         let again = journal.append(keyed()).await.unwrap();
         replayed += usize::from(matches!(again, Appended::Replayed(_)));
         let record = match again {
@@ -393,7 +377,7 @@ async fn failed_sync_is_rewritten_on_start() {
         };
         drop(journal);
         disk.crash();
-        let journal = open(&disk, &clock).unwrap();
+        let journal = open(&disk).unwrap();
         let subscription = subscribe(&journal).await;
         let records = served(&subscription).await;
         let ids: Vec<_> = records.iter().map(|record| record.id).collect();
@@ -405,14 +389,13 @@ async fn failed_sync_is_rewritten_on_start() {
 #[tokio::test]
 async fn two_processes_never_share_a_directory() {
     let dir = tempfile::tempdir().unwrap();
-    let clock: Arc<ManualClock> = Arc::new(ManualClock::at(NOW));
-    let first = Wal::open(dir.path(), options(), clock.clone()).unwrap();
-    let second = Wal::open(dir.path(), options(), clock.clone());
-    assert_matches!(second, Err(OpenError::Dir(_)));
+    let open = || Wal::open(dir.path(), options(), Arc::new(clock()));
+    let first = open().unwrap();
+    assert_matches!(open(), Err(OpenError::Dir(_)));
     drop(first);
     // A process that another test starts at this moment has all files of this one until it runs its own program.
     for _ in 0..3_000 {
-        if Wal::open(dir.path(), options(), clock.clone()).is_ok() {
+        if open().is_ok() {
             return;
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -422,15 +405,11 @@ async fn two_processes_never_share_a_directory() {
 
 #[test]
 fn contradicting_options_are_refused() {
-    let clock: Arc<ManualClock> = Arc::new(ManualClock::at(NOW));
     let wrong = Options {
         segment_bytes: 1 << 20,
         total_bytes: 1 << 20,
         ..options()
     };
-    let refused = Wal::open_on(Arc::new(SimDisk::new(0)), wrong, clock, 0);
-    let Err(OpenError::Options(error)) = refused else {
-        panic!("{refused:?}")
-    };
-    assert_eq!(error.field, "total_bytes");
+    let refused = Wal::open_on(Arc::new(SimDisk::new(0)), wrong, Arc::new(clock()), 0);
+    assert_matches!(refused, Err(OpenError::Options(error)) if error.field == "total_bytes");
 }

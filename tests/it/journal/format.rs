@@ -10,6 +10,8 @@ use zen_fabric::{
     ops::time::SystemClock,
 };
 
+use crate::common::assert_matches;
+
 fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
     let entries = fs::read_dir(dir).unwrap().map(Result::unwrap);
     entries
@@ -30,10 +32,8 @@ async fn newer_format_is_refused() {
     };
     let open = || Wal::open(dir.path(), options.clone(), Arc::new(SystemClock));
     let journal = open().unwrap();
-    journal
-        .put_spec(&IngestorUid("a".into()), "{}".into())
-        .await
-        .unwrap();
+    let uid = IngestorUid("a".into());
+    journal.put_spec(&uid, "{}".into()).await.unwrap();
     journal.close().await;
     drop(journal);
 
@@ -47,10 +47,7 @@ async fn newer_format_is_refused() {
     let Err(OpenError::Recover(error)) = open() else {
         panic!("it was opened");
     };
-    assert!(
-        matches!(error, RecoverError::Newer { format: 2, .. }),
-        "{error}"
-    );
+    assert_matches!(error, RecoverError::Newer { format: 2, .. });
     assert!(error.to_string().contains("reads format 1"), "{error}");
     assert_eq!(files(dir.path()), before);
 }

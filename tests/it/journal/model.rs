@@ -1,8 +1,11 @@
 //! Model of a journal for tests: every event that was sent to the journal, and how the journal answered.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
-use zen_fabric::journal::{End, Event, LetterId, Position, Record, RecordId, Tally};
+use zen_fabric::journal::{End, Event, LetterId, Origin, Position, Record, RecordId, Tally};
+
+/// Number of Ingestors to which a history sends its events in turn.
+pub(crate) const INGESTORS: usize = 3;
 
 /// Expected state of an event that a test has sent to the journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,8 +30,7 @@ pub(crate) struct Sent {
     pub(crate) is_commit_tried: bool,
     /// True if the journal has confirmed that the event is marked as processed.
     pub(crate) is_committed: bool,
-    /// Number of the journal's run in which the test sent the event. Each crash ends a run, and the first one has
-    /// the number 0.
+    /// Number of the journal's run in which the test sent the event, from 0. Each crash ends a run.
     pub(crate) run: u32,
 }
 
@@ -73,115 +75,79 @@ impl Model {
         self.sent.len() - 1
     }
 
-    /// Notes in the model that the journal has confirmed event number `n`, and under which id the event is stored.
+    /// Notes that the journal has confirmed event number `n` under this id. After this successful write it must
+    /// never return the events whose writes had failed before, even if parts of them are on disk.
     pub(crate) fn record_acknowledged(&mut self, n: usize, id: RecordId) {
+        self.record_position(n, id);
+        for sent in &mut self.sent {
+            if sent.fate == Fate::Failed {
+                sent.fate = Fate::Dead;
+            }
+        }
+    }
+
+    /// Notes that the journal returns event number `n` to a core, whether or not it has confirmed it to the sender.
+    pub(crate) fn record_served(&mut self, n: usize, id: RecordId) {
+        let fate = self.sent[n].fate;
+        assert_ne!(fate, Fate::Dead, "event {n} was refused and cut off");
+        self.record_position(n, id);
+    }
+
+    fn record_position(&mut self, n: usize, id: RecordId) {
         if let Some(other) = self.positions.insert(id.position, n) {
             assert_eq!(other, n, "{id} was given twice");
         }
         self.sent[n].fate = Fate::Stored(id);
-        self.something_was_durable();
     }
 
-    /// Notes in the model that the journal returns event number `n` to a core, although it has not confirmed the
-    /// event to the sender.
-    pub(crate) fn record_stored(&mut self, n: usize, id: RecordId) {
-        assert_ne!(
-            self.sent[n].fate,
-            Fate::Dead,
-            "event {n} was refused and cut off"
-        );
-        if let Some(other) = self.positions.insert(id.position, n) {
-            assert_eq!(other, n, "{id} was given twice");
-        }
-        self.sent[n].fate = Fate::Stored(id);
-    }
-
-    /// Notes in the model that a write to the journal has succeeded. This ends the uncertainty about earlier events
-    /// whose writes had failed: from now on the journal must never return them, even if parts of them are on disk.
-    fn something_was_durable(&mut self) {
-        for sent in self
-            .sent
-            .iter_mut()
-            .filter(|sent| sent.fate == Fate::Failed)
-        {
-            sent.fate = Fate::Dead;
-        }
-    }
-
-    /// Checks the events that the journal returns for one Ingestor against the model. `settled`: no call is under
-    /// way, so a missing event is processed or was never stored.
-    pub(crate) fn check_served(
-        &mut self,
-        ingestor: usize,
-        per: usize,
-        records: &[Record],
-        settled: bool,
-    ) {
-        assert!(
-            records.is_sorted_by(|a, b| a.id.position < b.id.position),
-            "out of order"
-        );
-        let mut served = BTreeMap::new();
+    /// Checks the events that the journal returns for one Ingestor against the model. No call may be under way, so
+    /// that a missing event is processed or was never stored.
+    pub(crate) fn check_served(&mut self, ingestor: usize, records: &[Record]) {
+        let is_sorted = records.is_sorted_by(|a, b| a.id.position < b.id.position);
+        assert!(is_sorted, "out of order");
+        let mut served = BTreeSet::new();
         for record in records {
             let n = number_of(record);
-            assert_eq!(record.event, self.sent[n].event, "event {n}");
-            assert_ne!(
-                self.sent[n].fate,
-                Fate::Dead,
-                "event {n} is served, though it was refused and cut off"
-            );
-            assert!(
-                !self.sent[n].is_committed,
-                "event {n} is served, though it has its end"
-            );
-            if let Fate::Stored(id) = self.sent[n].fate {
+            let sent = &self.sent[n];
+            assert_eq!(record.event, sent.event, "event {n}");
+            assert!(!sent.is_committed, "event {n} is served after its end");
+            if let Fate::Stored(id) = sent.fate {
                 assert_eq!(id, record.id, "event {n} changed its identity");
-            } else {
-                self.record_stored(n, record.id);
             }
-            assert!(
-                served.insert(n, record.id).is_none(),
-                "event {n} is served twice"
-            );
+            self.record_served(n, record.id);
+            assert!(served.insert(n), "event {n} is served twice");
         }
-        for (n, sent) in self
-            .sent
-            .iter_mut()
-            .enumerate()
-            .filter(|(n, _)| n % per == ingestor)
-        {
+        for n in self.numbers_of(ingestor) {
+            let sent = &mut self.sent[n];
             match sent.fate {
-                Fate::Stored(id) if !sent.is_committed && !served.contains_key(&n) => {
+                Fate::Stored(id) if !sent.is_committed && !served.contains(&n) => {
                     assert!(
                         sent.is_commit_tried,
-                        "event {n}, {id}, was acknowledged and is lost"
+                        "acknowledged event {n}, {id}, is lost"
                     );
-                    assert!(settled, "an end that nobody answered");
                     // The commit had succeeded although it was not answered.
                     sent.is_committed = true;
                 }
-                Fate::Open | Fate::Failed if settled && sent.run < self.run => {
-                    sent.fate = Fate::Dead
-                }
+                Fate::Open | Fate::Failed if sent.run < self.run => sent.fate = Fate::Dead,
                 _ => {}
             }
         }
     }
 
-    /// Returns the event counters that the journal must have for the Ingestor with the index `ingestor`. The test
-    /// sends its events to `per` Ingestors in turn.
-    pub(crate) fn tally(&self, ingestor: usize, per: usize) -> Tally {
+    /// Returns the numbers of the events that were sent to an Ingestor.
+    pub(crate) fn numbers_of(&self, ingestor: usize) -> impl Iterator<Item = usize> + use<> {
+        (ingestor..self.sent.len()).step_by(INGESTORS)
+    }
+
+    /// Returns the event counters that the journal must have for an Ingestor.
+    pub(crate) fn tally(&self, ingestor: usize) -> Tally {
         let mut tally = Tally::default();
-        for (n, sent) in self
-            .sent
-            .iter()
-            .enumerate()
-            .filter(|(n, _)| n % per == ingestor)
-        {
+        for n in self.numbers_of(ingestor) {
+            let sent = &self.sent[n];
             let Fate::Stored(_) = sent.fate else { continue };
             match sent.event.origin {
-                zen_fabric::journal::Origin::Request => tally.requests += 1,
-                zen_fabric::journal::Origin::Replay { .. } => tally.replays += 1,
+                Origin::Request => tally.requests += 1,
+                Origin::Replay { .. } => tally.replays += 1,
             }
             if !sent.is_committed {
                 tally.backlog += 1;

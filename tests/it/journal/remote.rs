@@ -4,7 +4,6 @@
 mod bad_clients;
 mod batches;
 mod map;
-mod older;
 mod reconnects;
 mod resolve;
 mod state_feed;

@@ -104,8 +104,7 @@ async fn paused_ingestor_keeps_only_its_records() {
             ..Options::default()
         }
     };
-    // Use a folder beside the build, because it is on a disk, while the default
-    // one may be in memory.
+    // Use a folder beside the build, because it is on a disk, while the default one may be in memory.
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let journal = Wal::open(dir.path(), options.clone(), Arc::clone(&clock)).unwrap();
@@ -144,24 +143,19 @@ async fn paused_ingestor_keeps_only_its_records() {
     let begin = clock.instant();
     let journal = Wal::open(dir.path(), options.clone(), Arc::clone(&clock)).unwrap();
     let took = clock.instant().duration_since(begin);
-    println!(
-        "{records} records, restart in {took:?}: {:?}",
-        journal.stats()
-    );
+    let stats = journal.stats();
+    println!("{records} records, restart in {took:?}: {stats:?}");
     if full_size.is_some() {
         assert!(took <= Duration::from_secs(2), "the restart took {took:?}");
     }
-    assert_eq!(journal.stats().keys, before.keys);
+    assert_eq!(stats.keys, before.keys);
     let tally = journal.tally(&busy);
     assert_eq!(
         (tally.requests, tally.observed, tally.backlog),
         (records / 10 * 9, records / 10 * 9, 0)
     );
     let subscription = subscribe_all(&*journal).await;
-    assert_eq!(
-        process_all(&subscription, &paused).await,
-        paused_count,
-        "the paused one lost nothing"
-    );
+    let finished = process_all(&subscription, &paused).await;
+    assert_eq!(finished, paused_count, "the paused one lost nothing");
     assert_eq!(journal.tally(&paused).observed, records / 10);
 }

@@ -161,10 +161,7 @@ async fn malformed_message_ends_its_stream() {
     let records = fetch_all(&good_core, &uid(0)).await;
     commit(&good_core, 0, records[0].id).await.unwrap();
     assert_eq!(journal.tally(&uid(0)).observed, 1);
-    until("only one subscription is left", || {
-        gateway.subscriptions() == 1
-    })
-    .await;
+    until("only one is left", || gateway.subscriptions() == 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -177,7 +174,7 @@ async fn the_largest_record_passes_in_pieces() {
     append(&journal, 0, body.clone()).await;
     append(&journal, 0, b"after it".to_vec()).await;
     let gateway = fleet.gateway(local(&journal)).await;
-    let source = fleet.core(None).await.connect(gateway.address()).await;
+    let source = fleet.connect(None, &gateway).await;
     let limit = FetchLimit {
         bytes: 1 << 20,
         ..fetch_limit(10)
@@ -276,11 +273,8 @@ async fn subscriptions_per_pod_are_bounded() {
     for life in 1..=7 {
         let requests = vec![Some(open(&format!("core-0#{life}")))];
         let (open, mut responses) = follow(&core, &gateway, requests).await.unwrap();
-        let first = soon("it is opened", responses.message())
-            .await
-            .unwrap()
-            .unwrap();
-        assert_matches!(first.what, Some(Response::Opened(_)));
+        let first = soon("it is opened", responses.message()).await.unwrap();
+        assert_matches!(first.unwrap().what, Some(Response::Opened(_)));
         streams.push((open, responses));
     }
     until("the oldest have left", || gateway.subscriptions() == 4).await;

@@ -1,14 +1,15 @@
-//! Tests a gateway that limits the events from watches inside the cluster.
+//! Tests gateways that limit the events from inside the cluster, or are too old to take any.
 
 use std::sync::{
     Arc,
     atomic::{AtomicU64, Ordering},
 };
 
+use tonic::service::Routes;
 use zen_fabric::journal::{
-    IngestorUid, Source as _,
+    Holder, IngestorUid, Source as _,
     batch::{BatchCounts, NotTaken},
-    remote::limit::SourceLimit,
+    remote::{limit::SourceLimit, server::Service},
 };
 
 use super::world::{Fleet, Setup, journal, local, uid};
@@ -45,8 +46,7 @@ async fn repeats_spend_no_limit() {
         ..Setup::default()
     };
     let gateway = fleet.gateway_with(local(&journal), setup).await;
-    let core = fleet.core(None).await;
-    let remote = core.connect(gateway.address()).await;
+    let remote = fleet.connect(None, &gateway).await;
     let taken = |accepted, known| {
         Ok(BatchCounts {
             accepted,
@@ -70,10 +70,34 @@ async fn oversized_object_blocks_no_other() {
     let journal = journal(1);
     journal.put_spec(&uid(0), "{}".into()).await.unwrap();
     let gateway = fleet.gateway(local(&journal)).await;
-    let core = fleet.core(None).await;
-    let remote = core.connect(gateway.address()).await;
+    let remote = fleet.connect(None, &gateway).await;
     let mut batch = batch(&uid(0), 3);
     batch.events[1].body = vec![b'x'; (8 << 20) + 1].into();
     let taken = remote.append(batch).await.unwrap();
     assert_eq!((taken.accepted, taken.too_large), (2, 1));
+}
+
+/// Returns the routes of a gateway of an earlier release, which has no method `Append`.
+fn without_append(service: Service) -> Routes {
+    let mut routes = Routes::default();
+    let router = routes.axum_router_mut();
+    for method in ["Follow", "Watch", "InForce", "HighestEpoch"] {
+        let path = format!("/zen.fabric.journal.v1.Journal/{method}");
+        *router = std::mem::take(router).route_service(&path, service.clone());
+    }
+    routes
+}
+
+#[tokio::test]
+async fn older_gateway_takes_no_batches() {
+    let fleet = Fleet::new();
+    let setup = Setup {
+        routes: without_append,
+        ..Setup::default()
+    };
+    let gateway = fleet.gateway_with(local(&journal(1)), setup).await;
+    let remote = fleet.connect(None, &gateway).await;
+    let refused = remote.append(batch(&uid(0), 0)).await;
+    assert_eq!(refused, Err(NotTaken::Unsupported));
+    remote.open(Holder("core-0#1".into())).await.unwrap();
 }

@@ -25,15 +25,13 @@ struct FakeMap {
 
 impl FakeMap {
     fn assign(&self, n: usize, version: u64, holder: &str, epoch: u64) {
-        let named = Named {
+        let owner = Named {
             version,
             holder: Holder(holder.into()),
             epoch: Epoch(epoch),
         };
-        self.owners
-            .lock()
-            .unwrap()
-            .insert(Bucket::of(&uid(n)), named);
+        let mut owners = self.owners.lock().unwrap();
+        owners.insert(Bucket::of(&uid(n)), owner);
         self.changes.send_modify(|count| *count += 1);
     }
 }
@@ -66,8 +64,7 @@ async fn newer_map_refuses_and_ends_claims() {
         ..Setup::default()
     };
     let gateway = fleet.gateway_with(local(&journal), setup).await;
-    let core = fleet.core(Some("core-0")).await;
-    let source = core.connect(gateway.address()).await;
+    let source = fleet.connect(Some("core-0"), &gateway).await;
     let subscription = source.open(Holder("core-0#1".into())).await.unwrap();
     // One bucket has a newer map that names another holder, one an older map, and one a newer map
     // that names this holder.
@@ -90,11 +87,7 @@ async fn newer_map_refuses_and_ends_claims() {
     assert_eq!(notice, Err(fenced_by(1, 8, "core-2#1").into()));
     let late = commit(&subscription, 1, record).await;
     assert_matches!(late, Err(SubscriptionError::Fenced(_)));
-    assert_eq!(
-        subscription.epoch(Bucket::of(&uid(2))),
-        Some(Epoch(7)),
-        "the rest stays"
-    );
+    assert_eq!(subscription.epoch(Bucket::of(&uid(2))), Some(Epoch(7)));
     let kept = subscription.fetch(&uid(2), None, fetch_limit(1)).await;
     assert_eq!(kept.unwrap().records, []);
     // Now a map names this holder for the bucket, so it may claim again.
@@ -108,8 +101,7 @@ async fn holder_must_match_certificate() {
     let fleet = Fleet::new();
     let journal = journal(12);
     let gateway = fleet.gateway(local(&journal)).await;
-    let core = fleet.core(Some("core-0")).await;
-    let source = core.connect(gateway.address()).await;
+    let source = fleet.connect(Some("core-0"), &gateway).await;
     let refused = source.open(Holder("core-1#1".into())).await;
     assert!(is_unreachable(&refused), "{refused:?}");
     let why = refused.unwrap_err().to_string();
@@ -117,6 +109,6 @@ async fn holder_must_match_certificate() {
     assert_eq!(gateway.refused("holder"), 1);
     assert!(source.open(Holder("core-0#7".into())).await.is_ok());
     // A certificate that is valid for all pods doesn't name one, so any holder is accepted.
-    let any = fleet.core(None).await.connect(gateway.address()).await;
+    let any = fleet.connect(None, &gateway).await;
     assert!(any.open(Holder("core-1#1".into())).await.is_ok());
 }

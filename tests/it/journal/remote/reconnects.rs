@@ -22,8 +22,7 @@ async fn subscription_survives_restart() {
     let journal = journal(1);
     let gateway = fleet.gateway(local(&journal)).await;
     let address = gateway.address();
-    let core = fleet.core(Some("core-0")).await;
-    let source = core.connect(address).await;
+    let source = fleet.connect(Some("core-0"), &gateway).await;
     let subscription = subscribe(&source, &[(0, 5), (1, 6)]).await;
     let first = append(&journal, 0, b"first".to_vec()).await;
     assert_eq!(soon("ready", subscription.ready()).await, Ok(vec![uid(0)]));
@@ -34,22 +33,15 @@ async fn subscription_survives_restart() {
     assert!(is_unreachable(&subscription.claim(vec![claim(2, 7)]).await));
     let unreached = source.highest_epoch().await;
     assert!(is_unreachable(&unreached), "{unreached:?}");
-    assert_eq!(
-        subscription.epoch(Bucket::of(&uid(0))),
-        Some(Epoch(5)),
-        "it is kept"
-    );
+    assert_eq!(subscription.epoch(Bucket::of(&uid(0))), Some(Epoch(5)));
     // A bucket that is released now isn't claimed again after the break, and records that come now
     // are reported then.
     subscription.release(&[Bucket::of(&uid(1))]);
     append(&journal, 0, b"second".to_vec()).await;
 
     let gateway = fleet.restart(address, &journal).await;
-    assert_eq!(
-        soon("ready again", subscription.ready()).await,
-        Ok(vec![uid(0)]),
-        "every queue with records is named"
-    );
+    let ready = soon("ready again", subscription.ready()).await;
+    assert_eq!(ready, Ok(vec![uid(0)]), "every queue with records is named");
     let records = fetch_all(&subscription, &uid(0)).await;
     assert_eq!(records.len(), 2);
     let ends = records.iter().map(|record| observed(record.id)).collect();
@@ -69,8 +61,7 @@ async fn replaced_owner_is_fenced_per_bucket() {
     let journal = journal(2);
     let gateway = fleet.gateway(local(&journal)).await;
     let address = gateway.address();
-    let core = fleet.core(Some("core-0")).await;
-    let source = core.connect(address).await;
+    let source = fleet.connect(Some("core-0"), &gateway).await;
     let stale = subscribe(&source, &[(0, 5), (1, 5)]).await;
     gateway.stop().await;
     // Another core takes one of the two buckets while this one can't reach the log.
@@ -87,10 +78,8 @@ async fn replaced_owner_is_fenced_per_bucket() {
     let notice = soon("the loss is told", stale.ready()).await;
     assert_eq!(notice, Err(fenced.clone().into()));
     assert_eq!(stale.epoch(fenced.bucket), None);
-    assert_eq!(
-        soon("the other flows", stale.ready()).await,
-        Ok(vec![uid(1)])
-    );
+    let ready = soon("the other flows", stale.ready()).await;
+    assert_eq!(ready, Ok(vec![uid(1)]));
     assert_eq!(commit(&stale, 1, own).await, Ok(()));
     let late = commit(&stale, 0, record).await;
     assert_eq!(late, Err(fenced.clone().into()));
@@ -131,8 +120,7 @@ async fn breaks_lose_nothing_and_double_nothing() {
     let journal = journal(5);
     let mut gateway = fleet.gateway(local(&journal)).await;
     let address = gateway.address();
-    let core = fleet.core(Some("core-0")).await;
-    let source = core.connect(address).await;
+    let source = fleet.connect(Some("core-0"), &gateway).await;
     let subscription = subscribe(&source, &[(0, 1)]).await;
     for n in 0..RECORDS {
         append(&journal, 0, format!("{n}").into_bytes()).await;

@@ -8,7 +8,7 @@ use zen_fabric::{
     journal::{Local, Source as _, facts::Facts, remote::pb},
 };
 
-use super::world::{Fleet, append, commit, journal, subscribe, uid};
+use super::world::{Fleet, append, commit, journal, local, subscribe, uid};
 use crate::common::{self, journal::FakeFacts, soon, until};
 
 fn serving(generation: i64) -> Facts {
@@ -28,8 +28,7 @@ async fn snapshot_then_changes() {
 
     let local = Arc::new(Local::new(Arc::clone(&journal), facts.clone()));
     let gateway = fleet.gateway(local).await;
-    let core = fleet.core(Some("core-0")).await;
-    let source = core.connect(gateway.address()).await;
+    let source = fleet.connect(Some("core-0"), &gateway).await;
     assert_eq!(source.tallies(), [(uid(0), journal.tally(&uid(0)))]);
     assert_eq!(source.facts(&uid(0)), Some(serving(1)));
     assert_eq!(source.all_facts(), [(uid(0), serving(1))]);
@@ -63,10 +62,7 @@ async fn snapshot_then_changes() {
 async fn changes_are_batched() {
     let fleet = Fleet::new();
     let journal = journal(22);
-    let facts = Arc::new(FakeFacts::default());
-
-    let local = Arc::new(Local::new(Arc::clone(&journal), facts.clone()));
-    let gateway = fleet.gateway(local).await;
+    let gateway = fleet.gateway(local(&journal)).await;
     let core = fleet.core(None).await;
     let mut bare = core.raw_client(gateway.address());
     let watching = bare.watch(pb::WatchRequest {}).await.unwrap();
@@ -81,10 +77,8 @@ async fn changes_are_batched() {
     }
     let mut messages = 0;
     loop {
-        let next = soon("the tally", standings.message())
-            .await
-            .unwrap()
-            .unwrap();
+        let next = soon("the tally", standings.message()).await;
+        let next = next.unwrap().unwrap();
         messages += 1;
         assert!(next.complete && next.ingestors.len() == 1, "{next:?}");
         if next.ingestors[0].tally.as_ref().unwrap().requests == 200 {

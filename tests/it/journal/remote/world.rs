@@ -121,6 +121,11 @@ impl Fleet {
         }
     }
 
+    /// Connects a core, whose certificate names `pod` or is valid for all Pods, to a gateway.
+    pub(super) async fn connect(&self, pod: Option<&str>, gateway: &Gateway) -> Arc<Remote> {
+        self.core(pod).await.connect(gateway.address).await
+    }
+
     pub(super) async fn core(&self, pod: Option<&str>) -> Core {
         Core {
             credentials: self.0.core("f", pod).await,
@@ -169,28 +174,18 @@ impl Core {
 
 // === logs ===
 
-/// A journal that a test can remove and restore, as when a gateway restarts.
-#[derive(Debug)]
+/// A journal without facts that a test can remove and restore, as when a gateway restarts.
+#[derive(Debug, Default)]
 pub(super) struct RestartableSource {
     current: Mutex<Option<Arc<dyn Source>>>,
-    log: Mutex<LogId>,
+    last_log: Mutex<Option<LogId>>,
     changes: watch::Sender<u64>,
-}
-
-impl Default for RestartableSource {
-    fn default() -> Self {
-        Self {
-            current: Mutex::default(),
-            log: Mutex::new(LogId(0)),
-            changes: watch::Sender::new(0),
-        }
-    }
 }
 
 impl RestartableSource {
     pub(super) fn set(&self, source: Option<Arc<dyn Source>>) {
         if let Some(source) = &source {
-            *self.log.lock().unwrap() = source.log();
+            *self.last_log.lock().unwrap() = Some(source.log());
         }
         *self.current.lock().unwrap() = source;
     }
@@ -202,7 +197,7 @@ impl RestartableSource {
 
 impl Source for RestartableSource {
     fn log(&self) -> LogId {
-        *self.log.lock().unwrap()
+        self.last_log.lock().unwrap().unwrap()
     }
 
     fn open(
@@ -217,41 +212,29 @@ impl Source for RestartableSource {
     }
 
     fn tallies(&self) -> Vec<(IngestorUid, Tally)> {
-        self.current()
-            .map(|source| source.tallies())
-            .unwrap_or_default()
+        let tallies = self.current().map(|source| source.tallies());
+        tallies.unwrap_or_default()
     }
 
-    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
-        self.current()?.facts(ingestor)
+    fn facts(&self, _: &IngestorUid) -> Option<Facts> {
+        None
     }
 
     fn all_facts(&self) -> Vec<(IngestorUid, Facts)> {
-        self.current()
-            .map(|source| source.all_facts())
-            .unwrap_or_default()
+        Vec::new()
     }
 
     fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
 
-    fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>> {
-        let spec = self
-            .current()
-            .and_then(|source| source.spec_in_force(ingestor).now_or_never().unwrap());
-        async move { spec }.boxed()
+    fn spec_in_force(&self, _: &IngestorUid) -> BoxFuture<'_, Option<SpecText>> {
+        unreachable!("no case asks for it")
     }
 
     fn append(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         let current = self.current();
-        async move {
-            match current {
-                Some(source) => source.append(batch).await,
-                None => Err(NotTaken::Closing),
-            }
-        }
-        .boxed()
+        async move { current.ok_or(NotTaken::Closing)?.append(batch).await }.boxed()
     }
 
     fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>> {
