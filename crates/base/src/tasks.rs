@@ -75,6 +75,7 @@ impl Tasks {
         self.spawn_tracked(name, task, || {});
     }
 
+    /// Spawns `task`, and a second task that waits for it and reports a panic. The group waits for the second.
     #[expect(clippy::disallowed_methods, reason = "the one place that spawns")]
     fn spawn_tracked(
         &self,

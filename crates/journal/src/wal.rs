@@ -8,7 +8,7 @@
 //! ```
 //!
 //! - `format` says how segments, batches and entries lie on disk, `entry` what entries contain.
-//! - `scan` and `recover` read a log at start; `ops::disk` gives access to the files, real or
+//! - `scan` and `recover` read a log at start; `base::disk` gives access to the files, real or
 //!   simulated.
 //! - `port` joins all of this to the traits that an engine implements.
 //! - `subscription` serves a core the buckets that it has claimed; `claims` moves buckets between
@@ -148,6 +148,7 @@ impl Wal {
         }))
     }
 
+    /// Reads the journal on `disk`. If there is none, `seed` determines the id and the salt of the new one.
     #[cfg(feature = "testing")]
     fn engine_on(
         disk: Arc<dyn disk::Disk>,
@@ -172,6 +173,7 @@ impl Wal {
         self.engine.cycle() == engine::Next::Again
     }
 
+    /// Starts the thread that writes the journal.
     fn start(engine: Engine) -> Result<Arc<Self>, OpenError> {
         let engine = Arc::new(engine);
         let committer = Arc::clone(&engine);
@@ -269,6 +271,7 @@ impl Wal {
         Ok(earlier)
     }
 
+    /// Stores a decision spec durably and puts it in force for the Ingestor, unless it is in force already.
     async fn store_spec(
         &self,
         ingestor: IngestorUid,
@@ -302,6 +305,7 @@ impl Wal {
         Ok(digest)
     }
 
+    /// Stores durably that an Ingestor was deleted, unless the journal doesn't know it or knows that already.
     async fn forget_ingestor(&self, ingestor: IngestorUid) -> Result<(), AppendError> {
         let commit = {
             let mut state = self.engine.state();

@@ -53,7 +53,7 @@ pub fn holder(text: &str) -> Result<Holder, Malformed> {
     Ok(Holder::from(&holder))
 }
 
-fn bucket(number: u32) -> Result<Bucket, Malformed> {
+fn parse_bucket(number: u32) -> Result<Bucket, Malformed> {
     match u16::try_from(number) {
         Ok(number) if number < BUCKETS => Ok(Bucket(number)),
         _ => Err(Malformed("a bucket is 0 to 1023")),
@@ -65,7 +65,7 @@ pub fn buckets(numbers: &[u32]) -> Result<Vec<Bucket>, Malformed> {
     if numbers.len() > usize::from(BUCKETS) {
         return Err(Malformed("more buckets than there are"));
     }
-    numbers.iter().map(|number| bucket(*number)).collect()
+    numbers.iter().map(|number| parse_bucket(*number)).collect()
 }
 
 /// Parses the epoch of a bucket, a number below 2^52 that rises with each assignment of the bucket.
@@ -76,7 +76,7 @@ pub fn epoch(number: u64) -> Result<Epoch, Malformed> {
     Ok(Epoch(number))
 }
 
-fn position(number: u64) -> Result<Position, Malformed> {
+fn parse_position(number: u64) -> Result<Position, Malformed> {
     if number > MOST {
         return Err(Malformed("a position is below 2^52"));
     }
@@ -85,10 +85,10 @@ fn position(number: u64) -> Result<Position, Malformed> {
 
 /// Parses the SHA-256 digest of a decision spec, the text of an Ingestor's rules for its events.
 pub fn digest(bytes: &[u8]) -> Result<SpecDigest, Malformed> {
-    Ok(SpecDigest(array(bytes, "a digest has 32 bytes")?))
+    Ok(SpecDigest(parse_array(bytes, "a digest has 32 bytes")?))
 }
 
-fn array<const N: usize>(bytes: &[u8], rule: &'static str) -> Result<[u8; N], Malformed> {
+fn parse_array<const N: usize>(bytes: &[u8], rule: &'static str) -> Result<[u8; N], Malformed> {
     bytes.try_into().map_err(|_other| Malformed(rule))
 }
 
@@ -100,7 +100,7 @@ pub fn claims(claims: Vec<pb::Claim>) -> Result<Vec<Claim>, Malformed> {
     }
     let parse = |claim: pb::Claim| {
         Ok(Claim {
-            bucket: bucket(claim.bucket)?,
+            bucket: parse_bucket(claim.bucket)?,
             epoch: claim.epoch.map(epoch).transpose()?,
         })
     };
@@ -129,7 +129,7 @@ pub fn fenced(fenced: pb::Fenced) -> Result<Fenced, Malformed> {
         holder(&fenced.holder)?
     };
     Ok(Fenced {
-        bucket: bucket(fenced.bucket)?,
+        bucket: parse_bucket(fenced.bucket)?,
         epoch: epoch(fenced.epoch)?,
         holder,
     })
@@ -157,10 +157,10 @@ pub fn limit(records: u32, bytes: u64) -> Result<FetchLimit, Malformed> {
 
 /// Converts the position in the journal after which a core asks for events; `None` for the first events.
 pub fn after(after: Option<u64>) -> Result<Option<Position>, Malformed> {
-    after.map(position).transpose()
+    after.map(parse_position).transpose()
 }
 
-fn end(end: i32) -> Result<End, Malformed> {
+fn parse_end(end: i32) -> Result<End, Malformed> {
     match pb::End::try_from(end) {
         Ok(pb::End::Filtered) => Ok(End::Filtered),
         Ok(pb::End::Deduplicated) => Ok(End::Deduplicated),
@@ -179,7 +179,7 @@ const fn from_end(end: End) -> pb::End {
     }
 }
 
-fn items(counts: Option<pb::Counts>) -> Result<Items, Malformed> {
+fn parse_items(counts: Option<pb::Counts>) -> Result<Items, Malformed> {
     let counts = counts.unwrap_or_default();
     let count =
         |count: u64| u32::try_from(count).map_err(|_large| Malformed("items are below 2^32"));
@@ -207,9 +207,9 @@ pub fn ended(ended: pb::Ended) -> Result<Ended, Malformed> {
         message: letter.message,
     };
     Ok(Ended {
-        position: position(ended.position)?,
-        end: end(ended.end)?,
-        items: items(ended.items)?,
+        position: parse_position(ended.position)?,
+        end: parse_end(ended.end)?,
+        items: parse_items(ended.items)?,
         letters: ended.letters.into_iter().map(letter).collect(),
         observation: ended.observation.map(Into::into),
     })

@@ -236,6 +236,7 @@ impl Resolver {
         self.pending.push(outcome.boxed());
     }
 
+    /// Reports the journal at an address that was reached, or connects again if the address has another one now.
     async fn handle_outcome(&mut self, address: SocketAddr, outcome: Outcome) {
         let Some(gateway) = self.gateways.get_mut(&address) else {
             return;
@@ -267,6 +268,7 @@ impl Resolver {
         }
     }
 
+    /// Tells the core which journals to begin and to stop reading.
     async fn publish(&mut self, steps: Vec<Step>) {
         for step in steps {
             let change = match step {

@@ -40,6 +40,7 @@ pub fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
     fs::rename(&temporary, path)
 }
 
+/// Creates the missing levels of `dir`, and calls `sync` for the parent of each.
 fn make_dir_with(dir: &Path, mut sync: impl FnMut(&Path) -> io::Result<()>) -> io::Result<()> {
     let mut missing: Vec<PathBuf> = Vec::new();
     let mut ancestor = dir;

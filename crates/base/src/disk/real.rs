@@ -58,10 +58,10 @@ impl RealDisk {
             Err(TryLockError::WouldBlock) => return Err(OpenDirError::InUse { dir: dir.into() }),
             Err(TryLockError::Error(source)) => return Err(io_error(source)),
         }
-        let handle = File::open(dir).map_err(io_error)?;
+        let dir_handle = File::open(dir).map_err(io_error)?;
         Ok(Self {
             dir: dir.to_owned(),
-            dir_handle: handle,
+            dir_handle,
             lock: Mutex::new(Some(lock)),
         })
     }

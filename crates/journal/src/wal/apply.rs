@@ -12,6 +12,7 @@ use crate::{Ended, SubscriptionError};
 use base::{Epoch, Millis};
 
 impl State {
+    /// Adds events that have become durable to their Ingestors' queues.
     pub(super) fn apply_events(&mut self, ops: &[(EntryLocation, Op)]) {
         for (location, op) in ops {
             let Effect::Event(record) = &op.effect else {
@@ -66,6 +67,7 @@ impl State {
         }
     }
 
+    /// Applies the durable entries that are no events, in their order, and answers the callers that wait for them.
     pub(super) fn apply_control(&mut self, engine: &Engine, mut batch: StagedBatch, now: Millis) {
         for (location, op) in batch.take_ops() {
             match op.effect {
@@ -162,6 +164,7 @@ impl State {
         is_first_end
     }
 
+    /// Records the new locations of the entries that were copied out of an old segment.
     pub(super) fn apply_carried(&mut self, mut carried: Staged) {
         for (to, op) in carried.control.take_ops() {
             if let Effect::Moved { from, kind } = op.effect {

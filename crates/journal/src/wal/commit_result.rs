@@ -28,6 +28,7 @@ impl CommitResult {
         }
     }
 
+    /// Waits until the group commit is durable or has failed.
     pub(super) async fn wait(&self) -> Result<(), CommitFailure> {
         let notified = self.notify.notified();
         tokio::pin!(notified);

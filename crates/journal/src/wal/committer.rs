@@ -73,6 +73,7 @@ fn panic_failure() -> CommitFailure {
     CommitFailure::Disk("the journal's committer panicked".into())
 }
 
+/// Does one group commit after the other, and sleeps while nothing is staged, until the journal closes.
 fn commit_until_closed(engine: &Engine) {
     let idle_wait = Duration::from_millis(PROBE_MS.unsigned_abs());
     loop {

@@ -214,6 +214,8 @@ impl Engine {
         state.refusal = Some(failure.clone());
     }
 
+    /// Writes a group commit, in a new segment if the current one is full. `carried` has copies of old entries that are
+    /// still needed. What finds no room fails.
     fn commit(&self, io: &mut Io, staged: &mut Staged, mut carried: Staged, now: Millis) {
         let needed_bytes = to_u64(carried.len() + staged.len() + 3 * BATCH_HEADER);
         let has_room = |io: &Io, bytes: u64, limit: u64| {
@@ -259,7 +261,7 @@ impl Engine {
         mut carried: Staged,
         now: Millis,
     ) {
-        let durable = active.len;
+        let durable_len = active.len;
         let mut end = active.len;
         let mut result = Ok(());
         for batch in [
@@ -275,7 +277,7 @@ impl Engine {
                 len: u32::try_from(batch.bytes.len() - BATCH_HEADER).unwrap_or(u32::MAX),
                 count: u32::try_from(batch.ops.len()).unwrap_or(u32::MAX),
                 is_snapshot: false,
-                durable_len: durable,
+                durable_len,
                 written_at: now.0,
             };
             if let Some(header_bytes) = batch.bytes.first_chunk_mut() {
@@ -294,7 +296,7 @@ impl Engine {
         let result = result.and_then(|()| self.sync(&active));
         match result {
             Ok(()) => {
-                io.churn_bytes += end - durable;
+                io.churn_bytes += end - durable_len;
                 self.record_written(io, active, end);
                 self.state().syncs += 1;
                 self.apply_in_pieces(staged, carried, now);
@@ -302,7 +304,7 @@ impl Engine {
             Err(error) => {
                 let failure = to_failure(&error);
                 warn!(%error, segment = active.id, "can't write the journal; its segment is closed");
-                self.close_segment(io, &active, durable, end);
+                self.close_segment(io, &active, durable_len, end);
                 io.trim = None;
                 self.refuse_appends(&failure);
                 // If a new segment can be opened, its header cuts off the failed write. That must

@@ -74,6 +74,7 @@ pub(super) fn single_item(end: End) -> Items {
     items
 }
 
+/// Encodes an event's outcome. Its item counts are left out if it has exactly one item.
 fn put_end(out: &mut Vec<u8>, end: End, items: &Items) {
     if *items == single_item(end) {
         out.push(end_code(end) | SINGLE);
@@ -90,6 +91,7 @@ fn put_end(out: &mut Vec<u8>, end: End, items: &Items) {
     }
 }
 
+/// Decodes an event's outcome with its item counts.
 fn read_end(fields: &mut Fields<'_>) -> Option<(End, Items)> {
     let code = fields.u8()?;
     let end = end_from_code(code & !SINGLE)?;
@@ -113,6 +115,7 @@ pub(super) struct PlainEnd {
     pub(super) items: Items,
 }
 
+/// Encodes the outcomes of an Ingestor's events, with the epoch under which a core reported them.
 pub(super) fn put_commit<'a>(
     out: &mut Vec<u8>,
     ingestor: &IngestorUid,
@@ -191,6 +194,7 @@ pub(super) struct IngestorSnapshot<'a> {
     pub(super) is_deleted: bool,
 }
 
+/// Encodes an Ingestor's counters, then a byte of flags (1: deleted, 2: has a spec), then the spec's digest.
 pub(super) fn put_snapshot(out: &mut Vec<u8>, snapshot: &IngestorSnapshot<'_>) {
     put_bytes(out, snapshot.ingestor.as_bytes());
     let tally = &snapshot.tally;
@@ -222,6 +226,7 @@ pub(super) fn put_snapshot(out: &mut Vec<u8>, snapshot: &IngestorSnapshot<'_>) {
     }
 }
 
+/// Decodes what [`put_snapshot`] has encoded.
 pub(super) fn read_snapshot(payload: &[u8]) -> Option<IngestorSnapshot<'_>> {
     let mut fields = Fields(payload);
     let ingestor = fields.text()?;

@@ -169,12 +169,12 @@ impl SegmentHeader {
         put_at(
             &mut out,
             24,
-            self.previous.map_or(0, |cut| cut.segment).to_le_bytes(),
+            self.previous.map_or(0, |end| end.segment).to_le_bytes(),
         );
         put_at(
             &mut out,
             32,
-            self.previous.map_or(0, |cut| cut.len).to_le_bytes(),
+            self.previous.map_or(0, |end| end.len).to_le_bytes(),
         );
         put_at(&mut out, 40, self.next_position.to_le_bytes());
         let crc = crc32c::crc32c(out.get(..60).unwrap_or_default());

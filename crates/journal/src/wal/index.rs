@@ -230,6 +230,7 @@ impl Index {
 
     // === Events ===
 
+    /// Adds a durable event to its Ingestor's queue, counts it, and remembers its idempotency key.
     pub(super) fn add_record(&mut self, record: &NewRecord) {
         if let Some(slot) = self.queued(record.ingestor, record.position) {
             // Trimming wrote the record again, and its old segment still exists.
@@ -278,6 +279,7 @@ impl Index {
         }
     }
 
+    /// Records that the unfinished event `slot` of the Ingestor `number` was copied to `location`.
     fn relocate_record(
         &mut self,
         number: u32,
@@ -340,6 +342,7 @@ impl Index {
         self.forget_key(position);
     }
 
+    /// Takes an event out of the queue of the Ingestor `number`, and releases its disk space and its decision spec.
     fn remove_from_queue(&mut self, number: u32, position: u64) -> Option<Slot> {
         let ingestor = self.ingestor_mut(number)?;
         let slot = ingestor.queue.finish(position)?;

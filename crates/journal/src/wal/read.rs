@@ -134,6 +134,7 @@ pub(super) async fn off_thread<T: Send + 'static>(
     }
 }
 
+/// Reads entries of the journal, on a blocking thread unless all are cached.
 pub(super) async fn read_off_thread(sources: Vec<Source>, seed: Seed) -> Vec<Entry> {
     let is_cached = |source: &Source| matches!(source, Source::Memory(_));
     if sources.iter().all(is_cached) {

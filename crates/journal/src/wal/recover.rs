@@ -81,8 +81,8 @@ fn disk_error(attempt: impl Into<String>) -> impl FnOnce(io::Error) -> RecoverEr
     move |source| RecoverError::Disk { attempt, source }
 }
 
-/// Reads the journal at start, or begins a new one if there is none. `new_identity` has the id for a new journal and its
-/// salt: a random number that goes into the checksums, so that nobody can send a body that looks like journal data.
+/// Reads the journal at start, or begins a new one if there is none. `new_identity` has the id for a new journal and
+/// its salt: a random number in the checksums, so that nobody can send a body that looks like journal data.
 pub(super) fn recover(
     disk: &dyn Disk,
     options: &Options,
@@ -107,7 +107,7 @@ pub(super) fn recover(
         next_position: 1,
         torn_bytes: 0,
     };
-    let mut previous = None;
+    let mut previous_end = None;
     let mut files = BTreeMap::new();
     let mut tails = Vec::new();
     for segment in &chain {
@@ -118,7 +118,7 @@ pub(super) fn recover(
         if let Some(from) = extent.unsynced_from {
             tails.push((segment, from, extent.end));
         }
-        previous = Some(SegmentEnd {
+        previous_end = Some(SegmentEnd {
             segment: segment.id,
             len: extent.end,
         });
@@ -154,7 +154,7 @@ pub(super) fn recover(
         salt: newest.salt,
         next_position: reader.next_position,
         next_segment,
-        previous_end: previous,
+        previous_end,
         files,
         torn_bytes: reader.torn_bytes,
     })
@@ -178,6 +178,7 @@ fn check_single_log(
     }
 }
 
+/// Opens all segment files and reads their headers. Fails if one has a format that this build can't read.
 fn open_segments(disk: &dyn Disk) -> Result<BTreeMap<SegmentId, Candidate>, RecoverError> {
     let mut candidates = BTreeMap::new();
     for name in disk
@@ -370,12 +371,12 @@ impl LogReader {
         self.next_position = self.next_position.max(segment.next_position);
         let file = segment.file.as_ref();
         let len = file.len()?;
-        let (end, durable) = match segment.closed_len {
+        let (end, durable_len) = match segment.closed_len {
             Some(closed_len) => (closed_len.min(len), closed_len),
             None => (len, durable_mark(file, self.seed, segment.id)?.unwrap_or(0)),
         };
         self.index.segments.entry(segment.id).or_default();
-        let mut scanner = Scanner::new(file, self.seed, segment.id, end, durable);
+        let mut scanner = Scanner::new(file, self.seed, segment.id, end, durable_len);
         let mut written_at = Millis(0);
         let mut read_to = to_u64(SEGMENT_HEADER);
         let mut damaged = 0_u64;
@@ -409,7 +410,7 @@ impl LogReader {
             );
         }
         let end = segment.closed_len.map_or_else(
-            || read_to.max(durable.min(len)),
+            || read_to.max(durable_len.min(len)),
             |closed_len| closed_len.min(len),
         );
         self.index.segments.insert(
@@ -426,8 +427,8 @@ impl LogReader {
         );
         // If only the header is marked as durable, not even that is sure: the first batch, which
         // makes the mark, is written with the header before anything is synced.
-        let synced_len = if durable > to_u64(SEGMENT_HEADER) {
-            durable
+        let synced_len = if durable_len > to_u64(SEGMENT_HEADER) {
+            durable_len
         } else {
             0
         };

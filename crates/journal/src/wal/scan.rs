@@ -103,14 +103,14 @@ impl<'f> Scanner<'f> {
         seed: Seed,
         segment: SegmentId,
         end: u64,
-        durable: u64,
+        durable_len: u64,
     ) -> Self {
         Self {
             window: Window::new(file),
             seed,
             segment,
             end,
-            durable_len: durable,
+            durable_len,
             offset: to_u64(SEGMENT_HEADER),
             batch_end: 0,
             is_done: false,
@@ -139,6 +139,7 @@ impl<'f> Scanner<'f> {
         }
     }
 
+    /// Reads a batch's header. An invalid one ends the segment if it may be unsynced, and is skipped as damage if not.
     fn next_batch(&mut self) -> io::Result<Option<Item<'_>>> {
         let offset = self.offset;
         let header = if offset + to_u64(BATCH_HEADER) <= self.end {
@@ -175,6 +176,7 @@ impl<'f> Scanner<'f> {
         Ok(Some(Item::Damage))
     }
 
+    /// Reads the next entry of the current batch, and checks its length and checksums.
     fn next_entry(&mut self) -> io::Result<Option<Item<'_>>> {
         let offset = self.offset;
         let batch_rest = usize::try_from(self.batch_end - offset).unwrap_or(usize::MAX);

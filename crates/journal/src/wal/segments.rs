@@ -74,6 +74,7 @@ impl Engine {
         Ok(())
     }
 
+    /// Writes the beginning of a new segment, and makes it and the file's name durable.
     fn write_header(&self, file: &dyn DiskFile, bytes: &[u8]) -> io::Result<()> {
         file.write_at(0, bytes)?;
         #[cfg(feature = "testing")]
@@ -134,13 +135,13 @@ impl Engine {
         };
         for ingestor in index.ingestors.iter().filter(|known| !known.is_gone()) {
             let in_force = ingestor.in_force.and_then(|number| index.spec_at(number));
-            let counters = IngestorSnapshot {
+            let snapshot = IngestorSnapshot {
                 ingestor: &ingestor.uid.0,
                 tally: ingestor.tally,
                 in_force: in_force.map(|spec| spec.digest),
                 is_deleted: ingestor.is_deleted,
             };
-            entry::put_snapshot(&mut payload, &counters);
+            entry::put_snapshot(&mut payload, &snapshot);
             push(Kind::Tally, &mut payload);
         }
         for ((epoch, holder), buckets) in index.buckets_by_holder() {

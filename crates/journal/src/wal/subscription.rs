@@ -94,6 +94,7 @@ impl WalSubscription {
         })
     }
 
+    /// Waits until Ingestors in this subscription's buckets have new events, and returns these Ingestors.
     async fn ready_queues(&self) -> Result<Vec<IngestorUid>, SubscriptionError> {
         let notify = {
             let state = self.engine.state();
@@ -164,6 +165,7 @@ impl WalSubscription {
         Ok((!plan.positions.is_empty()).then_some(plan))
     }
 
+    /// Reads an Ingestor's unfinished events behind `after`, up to `limit`. Damaged ones are counted and skipped.
     async fn fetch_records(
         &self,
         ingestor: IngestorUid,

@@ -313,14 +313,14 @@ impl State {
         if !self.is_key_live_at(position, location) {
             return None;
         }
-        let (hash, window) = head.key?;
+        let (hash, window_ms) = head.key?;
         let key = CompactKey {
             ingestor: head.ingestor,
             hash,
             payload: head.payload,
             spec: head.spec,
             accepted_at: head.accepted_at,
-            window_ms: window,
+            window_ms,
             end: self.index.keys.end_of(position),
             named: head.named,
             event_id: head.event_id,

@@ -54,6 +54,7 @@ impl PartialFetch {
         }
     }
 
+    /// Adds the events of one message. Refuses them if they exceed the fetch's limits or are out of order.
     fn add_records(&mut self, records: Vec<pb::Record>) -> Result<(), Malformed> {
         for record in records {
             // Only the record that passes the limit may lie beyond it.
@@ -75,6 +76,7 @@ impl PartialFetch {
         Ok(())
     }
 
+    /// Adds a further part to the body of the event that came last.
     fn add_body_part(&mut self, body: &[u8]) -> Result<(), Malformed> {
         let Some(last) = self.received.last_mut() else {
             return Err(Malformed("a part of no body"));
@@ -147,6 +149,7 @@ impl PendingCalls {
         self.by_number.get_mut(&call)?.fetch.as_mut()
     }
 
+    /// Passes the received events to the caller. `end` says whether the Ingestor's queue has no more.
     fn complete_fetch(&mut self, call: u64, end: bool) -> Result<(), Malformed> {
         if let Some(fetch) = self.partial_fetch(call) {
             if fetch.missing_bytes > 0 {
@@ -209,6 +212,7 @@ mod tests {
     use super::*;
     use crate::{ANSWER, PIECE_BYTES, codec::arbitrary, split};
     use base::{Event, Position, RecordId};
+
     const LOG: LogId = LogId(7);
 
     fn limit(records: usize, bytes: usize) -> FetchLimit {

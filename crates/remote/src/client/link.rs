@@ -201,6 +201,7 @@ impl Inner {
         }
     }
 
+    /// Processes a message from the gateway: news about events and buckets, or the answer to a call.
     fn handle(&self, message: GatewayMessage) -> Result<(), Malformed> {
         let mut state = self.state.lock();
         match message {

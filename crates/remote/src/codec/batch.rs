@@ -49,8 +49,8 @@ impl Incoming {
             missing_bytes: missing.ok_or(Malformed("a body is longer than it says"))?,
             event: Sourced {
                 id: event.id.into(),
-                key: event::key(key)?,
-                headers: event::headers(event.headers),
+                key: event::parse_key(key)?,
+                headers: event::parse_headers(event.headers),
                 body: event.body,
             },
             body: BytesMut::new(),

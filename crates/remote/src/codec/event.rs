@@ -7,7 +7,7 @@ use base::{
     RecordId,
 };
 
-use super::{Malformed, array, digest, position};
+use super::{Malformed, digest, parse_array, parse_position};
 use crate::{MAX_BODY, pb};
 
 /// Maximum time for which a journal remembers an idempotency key, in milliseconds: a hundred years.
@@ -29,23 +29,23 @@ pub fn record(
         ingestor: ingestor.clone(),
         spec: digest(&record.spec)?,
         event_id: record.event_id.into(),
-        key: record.key.map(key).transpose()?,
-        payload: PayloadDigest(array(&record.payload, "a digest has 32 bytes")?),
+        key: record.key.map(parse_key).transpose()?,
+        payload: PayloadDigest(parse_array(&record.payload, "a digest has 32 bytes")?),
         accepted_at: Millis(record.accepted_at),
         origin: match record.replay_of {
             None => Origin::Request,
             Some(id) => Origin::Replay {
-                letter: letter_id(id)?,
+                letter: parse_letter_id(id)?,
             },
         },
         traceparent: record.traceparent.map(Into::into),
-        headers: headers(record.headers),
+        headers: parse_headers(record.headers),
         query: record.query.into(),
         body: record.body,
     };
     let id = RecordId {
         log,
-        position: position(record.position)?,
+        position: parse_position(record.position)?,
     };
     Ok((Record { id, event }, missing))
 }
@@ -77,7 +77,7 @@ pub fn from_record(record: Record, max_body: usize) -> (pb::Record, Bytes) {
     (message, rest)
 }
 
-pub(super) fn headers(headers: Vec<pb::Header>) -> Vec<(Box<str>, Box<str>)> {
+pub(super) fn parse_headers(headers: Vec<pb::Header>) -> Vec<(Box<str>, Box<str>)> {
     let to_pair = |header: pb::Header| (header.name.into(), header.value.into());
     headers.into_iter().map(to_pair).collect()
 }
@@ -90,12 +90,12 @@ pub(super) fn from_headers(headers: Vec<(Box<str>, Box<str>)>) -> Vec<pb::Header
     headers.into_iter().map(to_message).collect()
 }
 
-pub(super) fn key(key: pb::Key) -> Result<Key, Malformed> {
+pub(super) fn parse_key(key: pb::Key) -> Result<Key, Malformed> {
     if key.window_ms > MAX_WINDOW_MS {
         return Err(Malformed("a key is remembered for a hundred years at most"));
     }
     Ok(Key {
-        hash: KeyHash(array(&key.hash, "a key has 16 bytes")?),
+        hash: KeyHash(parse_array(&key.hash, "a key has 16 bytes")?),
         window: Duration::from_millis(key.window_ms),
         named: key.named,
     })
@@ -110,11 +110,11 @@ pub(super) fn from_key(key: Key) -> pb::Key {
     }
 }
 
-fn letter_id(id: pb::LetterId) -> Result<LetterId, Malformed> {
+fn parse_letter_id(id: pb::LetterId) -> Result<LetterId, Malformed> {
     Ok(LetterId {
         record: RecordId {
             log: LogId(id.log),
-            position: position(id.position)?,
+            position: parse_position(id.position)?,
         },
         index: id.index,
     })

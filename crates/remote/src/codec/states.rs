@@ -57,6 +57,7 @@ pub fn from_tally(tally: &Tally) -> pb::Tally {
     }
 }
 
+/// Converts a message into an Ingestor's state at a gateway. Refuses one that gives two reasons for one fault.
 pub fn facts(facts: pb::Facts) -> Result<Facts, Malformed> {
     let secret = match (facts.secret_missing, facts.secret_forbidden, facts.no_keys) {
         (None, None, None) => SecretState::Usable,

@@ -306,6 +306,7 @@ impl Session<'_> {
         }
     }
 
+    /// Tells the core which Ingestors have new events and which buckets it has lost, until the journal closes.
     async fn report_ready(&self) -> Result<(), Status> {
         loop {
             match self.subscription.ready().await {

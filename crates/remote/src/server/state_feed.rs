@@ -114,6 +114,7 @@ impl Latest {
     }
 }
 
+/// Packs changed Ingestors, and those whose event counts or states are gone, into messages of limited size.
 fn to_messages(
     changed: impl Iterator<Item = pb::Ingestor>,
     without_tally: Vec<IngestorUid>,

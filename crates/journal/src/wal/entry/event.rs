@@ -115,6 +115,7 @@ pub(in crate::wal) fn window_millis(key: &Key) -> u64 {
     u64::try_from(key.window.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// Decodes the first fields of an event, and returns them with the flags that say which optional ones follow.
 pub(super) fn parse_event_head<'a>(fields: &mut Fields<'a>) -> Option<(EventHead<'a>, u8)> {
     let ingestor = fields.text()?;
     let spec = SpecDigest(fields.array()?);
@@ -166,9 +167,9 @@ pub(in crate::wal) fn read_event(payload: &[u8]) -> Option<Event> {
         ingestor: IngestorUid(head.ingestor.into()),
         spec: head.spec,
         event_id: head.event_id.into(),
-        key: head.key.map(|(hash, window)| Key {
+        key: head.key.map(|(hash, window_ms)| Key {
             hash,
-            window: std::time::Duration::from_millis(window),
+            window: std::time::Duration::from_millis(window_ms),
             named: head.named,
         }),
         payload: head.payload,

@@ -46,7 +46,7 @@ pub(in crate::wal) fn read_key(payload: &[u8]) -> Option<CompactKey<'_>> {
     let payload = PayloadDigest(fields.array()?);
     let spec = SpecDigest(fields.array()?);
     let accepted_at = fields.millis()?;
-    let window = fields.u64()?;
+    let window_ms = fields.u64()?;
     let flags = fields.u8()?;
     let end = if flags & HAS_END == 0 {
         None
@@ -59,7 +59,7 @@ pub(in crate::wal) fn read_key(payload: &[u8]) -> Option<CompactKey<'_>> {
         payload,
         spec,
         accepted_at,
-        window_ms: window,
+        window_ms,
         end,
         named: flags & IS_NAMED != 0,
         event_id: std::str::from_utf8(fields.0).ok()?,

@@ -29,6 +29,7 @@ const MESSAGE_MAX: usize = 4096;
 /// their messages are shortened, because the entry must fit into a segment beside the event.
 const MESSAGES_MAX: usize = 4 * 1024 * 1024;
 
+/// Encodes an event with its dead letters. Long messages are cut.
 pub(in crate::wal) fn put_letter(out: &mut Vec<u8>, entry: &LetterEntry<'_>) {
     put_u64(out, entry.epoch.map_or(u64::MAX, |epoch| epoch.0));
     put_end(out, entry.end, &entry.items);
@@ -52,7 +53,7 @@ pub(in crate::wal) fn read_letter(payload: &[u8]) -> Option<LetterEntry<'_>> {
     let mut fields = Fields(payload);
     let epoch = Some(Epoch(fields.u64()?)).filter(|epoch| epoch.0 != u64::MAX);
     let (end, items) = read_end(&mut fields)?;
-    let at = fields.millis()?;
+    let failed_at = fields.millis()?;
     let count = fields.list_len(13)?;
     let mut letters = Vec::with_capacity(count);
     for _ in 0..count {
@@ -73,7 +74,7 @@ pub(in crate::wal) fn read_letter(payload: &[u8]) -> Option<LetterEntry<'_>> {
         epoch,
         end,
         items,
-        failed_at: at,
+        failed_at,
         letters,
         event: fields.0,
     })

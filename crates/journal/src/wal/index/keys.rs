@@ -217,6 +217,7 @@ impl Keys {
         u32::try_from(self.slots.push(slot)).unwrap_or(NONE)
     }
 
+    /// Links the key in the slot `index` to the end of its Ingestor's list.
     fn append_to_list(&mut self, index: u32, ingestor: u32) {
         let mut list = self.lists.get(&ingestor).copied().unwrap_or(List {
             head: NONE,
@@ -236,6 +237,7 @@ impl Keys {
         self.lists.insert(ingestor, list);
     }
 
+    /// Takes the key in the slot `index` out of both hash tables and its Ingestor's list, and frees the slot.
     fn remove(&mut self, index: u32) -> Option<KeySlot> {
         let slot = *self.slots.get(index)?;
         let hashed = self.hash_of(slot.ingestor, &slot.hash);
@@ -362,10 +364,8 @@ impl Keys {
 
     /// Returns the positions of the events whose idempotency keys are stored in `segment`, a file of the journal.
     pub(in crate::wal) fn positions_in(&self, segment: SegmentId) -> Vec<u64> {
-        let slots = self
-            .by_hash
-            .iter()
-            .filter_map(|index| self.slots.get(*index));
+        let indexes = self.by_hash.iter();
+        let slots = indexes.filter_map(|index| self.slots.get(*index));
         slots
             .filter(|slot| slot.location.segment == segment)
             .map(|slot| slot.position)

@@ -5,6 +5,7 @@ use crate::wal::format::EntryLocation;
 use base::SpecDigest;
 
 impl Index {
+    /// Records that an unfinished event of the Ingestor `number` was copied, unless it has left `from` meanwhile.
     pub(in crate::wal) fn move_record(
         &mut self,
         number: u32,
@@ -18,6 +19,7 @@ impl Index {
         }
     }
 
+    /// Records that an idempotency key was copied, unless it has left `from` meanwhile.
     pub(in crate::wal) fn move_key(
         &mut self,
         position: u64,
@@ -32,6 +34,7 @@ impl Index {
         }
     }
 
+    /// Records that an event's dead letters were copied, unless they have left `from` meanwhile.
     pub(in crate::wal) fn move_letter(
         &mut self,
         position: u64,
@@ -49,6 +52,7 @@ impl Index {
         self.add_live(to.segment, to.len);
     }
 
+    /// Records that a decision spec was copied, unless it has left `from` meanwhile.
     pub(in crate::wal) fn move_spec(
         &mut self,
         digest: &SpecDigest,

@@ -45,6 +45,7 @@ impl Queue {
         self.len() == 0
     }
 
+    /// Appends an event. One that is older than the last waits aside until [`Queue::sort_after_recovery`].
     pub(in crate::wal) fn push(&mut self, slot: Slot) {
         let last = self.slots.back();
         if last.is_some_and(|last| last.position >= slot.position) {
@@ -60,6 +61,7 @@ impl Queue {
         self.unfinished += 1;
     }
 
+    /// Returns the index in `slots` of the unfinished event at `position`.
     fn index_of(&self, position: u64) -> Option<usize> {
         let first = self.slots.front()?;
         // A new event is looked for before it is added.

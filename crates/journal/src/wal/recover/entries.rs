@@ -20,9 +20,9 @@ pub(super) fn apply(
         Kind::Event | Kind::CarriedEvent => {
             let head = entry::read_event_head(payload)?;
             let ingestor = index.number_by_name(head.ingestor);
-            let key = head.key.map(|(hash, window)| RecordKey {
+            let key = head.key.map(|(hash, window_ms)| RecordKey {
                 hash,
-                window_ms: window,
+                window_ms,
                 payload: digest_prefix(&head.payload.0),
                 compact_bytes: index::key_size(head.ingestor, head.event_id),
             });
@@ -93,6 +93,7 @@ pub(super) fn apply(
 /// is written again to free disk space, the copy has 0 there, because newer settings may apply by then.
 pub(in crate::wal) const SPEC_IN_FORCE: u64 = 1;
 
+/// Applies an entry with an event's dead letters, and the event's outcome unless the entry is only a copy.
 fn apply_letter(
     index: &mut Index,
     position: u64,

@@ -193,6 +193,8 @@ impl Engine {
         used > limit / to_u64(tenants.len())
     }
 
+    /// Gives an event its position, and adds it to the next group commit. Its room, its idempotency key and the dead
+    /// letter that it replays are reserved until that commit ends.
     fn stage_event(&self, state: &mut State, prepared: &Prepared, ingestor: u32) -> Admission {
         let position = state.next_position;
         state.next_position += 1;

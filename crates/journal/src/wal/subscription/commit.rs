@@ -27,6 +27,7 @@ enum Staging {
 }
 
 impl WalSubscription {
+    /// Stores outcomes of events durably: each one with dead letters as an entry of its own, then all others as one.
     pub(super) async fn commit_ends(
         &self,
         ingestor: IngestorUid,
@@ -132,6 +133,8 @@ impl WalSubscription {
         self.commit_with(ingestor, stage).await
     }
 
+    /// Adds an outcome with its dead letters and the encoded `event` to the next group commit, unless the event has an
+    /// outcome already.
     fn stage_letter(
         &self,
         ingestor: &IngestorUid,

@@ -78,6 +78,7 @@ impl Inner {
         }
     }
 
+    /// Claims buckets at the gateway, and returns the refused claims.
     pub(super) async fn claim(&self, claims: Vec<Claim>) -> Result<Vec<Fenced>, SubscriptionError> {
         let _permit = self.call_permits.acquire().await.ok();
         let answer = self.call(None, |call| {
@@ -127,6 +128,7 @@ impl Inner {
         Ok(fetched)
     }
 
+    /// Sends outcomes of events to the gateway, in as many calls as their size needs.
     pub(super) async fn commit(
         &self,
         ingestor: IngestorUid,
@@ -155,6 +157,7 @@ impl Inner {
         Ok(())
     }
 
+    /// Asks the gateway for the text of a decision spec, and checks that the text has this digest.
     pub(super) async fn spec(
         &self,
         digest: SpecDigest,
@@ -174,6 +177,7 @@ impl Inner {
         Ok(text.map(codec::shared))
     }
 
+    /// Asks the gateway when the oldest unfinished event of an Ingestor was accepted.
     pub(super) async fn oldest(
         &self,
         ingestor: IngestorUid,
@@ -190,6 +194,7 @@ impl Inner {
         Ok(accepted_at)
     }
 
+    /// Waits until Ingestors have new events, and returns them. Fails once for each bucket that was lost.
     pub(super) async fn ready(&self) -> Result<Vec<IngestorUid>, SubscriptionError> {
         loop {
             let notified = self.news.notified();

@@ -90,7 +90,7 @@ impl State {
             && let Some(outbox) = &self.outbox
             && self.buckets.contains_key(&fenced.bucket)
         {
-            let (reply, _nobody) = oneshot::channel();
+            let (reply, _receiver) = oneshot::channel();
             let call = self.pending.register(reply, None);
             self.pending.forget(call);
             let claims = vec![codec::claim_at(fenced.bucket, fenced.epoch)];
