@@ -8,7 +8,7 @@
 //! ```
 //!
 //! - `format` says how segments, batches and entries lie on disk, `entry` what entries contain.
-//! - `scan` and `recover` read a log at start; `ops::disk` gives access to the files, real or
+//! - `scan` and `recover` read a log at start; `base::disk` gives access to the files, real or
 //!   simulated.
 //! - `port` joins all of this to the traits that an engine implements.
 //! - `subscription` serves a core the buckets that it has claimed; `claims` moves buckets between
@@ -41,24 +41,23 @@ mod wait;
 use std::{
     fmt,
     path::Path,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     thread::{self, JoinHandle},
 };
 
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    disk::{Disk, OpenDirError, RealDisk},
-    engine::{Engine, Next},
+    disk::{OpenDirError, RealDisk},
+    engine::{Engine, lock},
     entry::headers_of,
     format::Kind,
+    index::keys::KeySlot,
     read::{Entry, read_off_thread},
+    recover::SPEC_IN_FORCE,
     stage::{Admission, Effect, Prepared},
 };
-use super::{
-    AppendError, Appended, EarlierDelivery, Event, IngestorUid, LogId, Position, RecordId,
-    SpecDigest,
-};
+use super::{AppendError, Appended, EarlierDelivery, Event, IngestorUid, LogId, SpecDigest};
 use base::{disk, time::Clock};
 
 #[cfg(feature = "testing")]
@@ -110,13 +109,9 @@ impl Wal {
     ) -> Result<Arc<Self>, OpenError> {
         options.validate()?;
         let disk = Arc::new(RealDisk::open(dir)?);
-        let fresh = (LogId(rand::random()), rand::random());
-        Self::start(Engine::new(
-            Arc::<RealDisk>::clone(&disk) as Arc<dyn Disk>,
-            options.clone(),
-            Arc::clone(&clock),
-            recover::recover(disk.as_ref(), &options, clock.now(), fresh)?,
-        ))
+        let new_identity = (LogId(rand::random()), rand::random());
+        let recovered = recover::recover(disk.as_ref(), &options, clock.now(), new_identity)?;
+        Self::start(Engine::new(disk, options, clock, recovered))
     }
 
     /// Opens the journal on any disk, also a simulated one, with a thread that writes and syncs.
@@ -125,7 +120,7 @@ impl Wal {
     /// The journal can't be opened, for the reasons that [`Wal::open`] names.
     #[cfg(feature = "testing")]
     pub fn open_on(
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn disk::Disk>,
         options: Options,
         clock: Arc<dyn Clock>,
         seed: u64,
@@ -140,7 +135,7 @@ impl Wal {
     /// The journal can't be opened, for the reasons that [`Wal::open`] names.
     #[cfg(feature = "testing")]
     pub fn open_manual(
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn disk::Disk>,
         options: Options,
         clock: Arc<dyn Clock>,
         seed: u64,
@@ -153,30 +148,32 @@ impl Wal {
         }))
     }
 
+    /// Reads the journal on `disk`. If there is none, `seed` determines the id and the salt of the new one.
     #[cfg(feature = "testing")]
     fn engine_on(
-        disk: Arc<dyn Disk>,
+        disk: Arc<dyn disk::Disk>,
         options: Options,
         clock: Arc<dyn Clock>,
         seed: u64,
     ) -> Result<Engine, OpenError> {
         options.validate()?;
         // The log's id is the seed's low half. The salt only has to follow from the seed.
-        let fresh = (
+        let new_identity = (
             LogId(u32::try_from(seed & u64::from(u32::MAX)).unwrap_or_default()),
             seed ^ 0x5eed_5eed_5eed_5eed,
         );
-        let found = recover::recover(disk.as_ref(), &options, clock.now(), fresh)?;
-        Ok(Engine::new(disk, options, clock, found))
+        let recovered = recover::recover(disk.as_ref(), &options, clock.now(), new_identity)?;
+        Ok(Engine::new(disk, options, clock, recovered))
     }
 
     /// Writes and syncs everything that callers wait for, in one group commit. Returns false when nothing is left
     /// to do.
     #[cfg(feature = "testing")]
     pub fn step(&self) -> bool {
-        self.engine.cycle() == Next::Again
+        self.engine.cycle() == engine::Next::Again
     }
 
+    /// Starts the thread that writes the journal.
     fn start(engine: Engine) -> Result<Arc<Self>, OpenError> {
         let engine = Arc::new(engine);
         let committer = Arc::clone(&engine);
@@ -204,25 +201,11 @@ impl Wal {
     /// Subscriptions that still exist find the journal closed.
     fn stop(&self) {
         let mut state = self.engine.state();
-        state.closing = true;
-        for subscriber in state.subscribers.all.values() {
-            subscriber.notify.notify_waiters();
-        }
-        // Dropping the senders tells those who wait for an end that none will come.
-        state.waiters.clear();
-        self.engine.wake(&mut state);
+        state.close();
+        self.engine.wake_committer(&mut state);
         drop(state);
-        let committer = self
-            .committer
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
-        if let Some(committer) = committer {
-            // The committer has logged its panic itself, if it had one.
-            drop(committer.join());
-        } else {
-            while !self.engine.state().staged.is_empty() && self.engine.cycle() == Next::Again {}
-        }
+        let committer = lock(&self.committer).take();
+        committer::finish(&self.engine, committer);
         self.engine.disk.release();
     }
 
@@ -250,22 +233,16 @@ impl Wal {
                     commit.wait().await?;
                     return Ok(Appended::Accepted(id));
                 }
-                Admission::After(commit) => {
-                    // Whether that commit failed or not, the next try sees what became of the key.
-                    drop(commit.wait().await);
-                }
-                Admission::Known { slot, same } => {
-                    if let Some(earlier) = self
-                        .read_earlier_delivery(slot.position, slot.location())
-                        .await?
-                    {
-                        return if same {
-                            Ok(Appended::Replayed(earlier))
-                        } else {
-                            Err(AppendError::Conflict(earlier))
-                        };
-                    }
-                }
+                // Whether that commit failed or not, the next try sees what became of the key.
+                Admission::RetryAfter(commit) => drop(commit.wait().await),
+                Admission::KnownKey {
+                    slot,
+                    is_same_payload,
+                } => match self.read_earlier_delivery(&slot).await? {
+                    Some(earlier) if is_same_payload => return Ok(Appended::Replayed(earlier)),
+                    Some(earlier) => return Err(AppendError::Conflict(earlier)),
+                    None => {}
+                },
             }
             admission = self.engine.admit(&prepared)?;
         }
@@ -275,36 +252,26 @@ impl Wal {
     /// `None`: the key's entry on disk was moved or lost since it was looked up.
     async fn read_earlier_delivery(
         &self,
-        position: u64,
-        location: format::EntryLocation,
+        key: &KeySlot,
     ) -> Result<Option<EarlierDelivery>, AppendError> {
-        let source = self.engine.state().source(location);
-        let entry = read_off_thread(vec![source], self.engine.seed).await.pop();
-        let record = RecordId {
-            log: self.engine.log,
-            position: Position(position),
+        let source = self.engine.state().entry_source(key.location);
+        let entry = match read_off_thread(vec![source], self.engine.seed).await.pop() {
+            Some(Entry::Failed(error)) => return Err(AppendError::Disk(error.to_string())),
+            None => return Err(AppendError::Disk("reading a key's entry failed".to_owned())),
+            Some(entry) => entry,
         };
-        match entry {
-            Some(Entry::Failed(error)) => Err(AppendError::Disk(error.to_string())),
-            Some(entry) => {
-                let earlier = Engine::earlier_delivery(record, &entry);
-                if earlier.is_none() {
-                    let mut state = self.engine.state();
-                    let still = state
-                        .index
-                        .keys
-                        .by_position(position)
-                        .is_some_and(|key| key.location() == location);
-                    if still {
-                        state.index.lose_key(position);
-                    }
-                }
-                Ok(earlier)
+        let earlier = entry.earlier_delivery(self.engine.record_id(key.position));
+        if earlier.is_none() {
+            let index = &mut self.engine.state().index;
+            let current = index.keys.by_position(key.position);
+            if current.is_some_and(|current| current.location == key.location) {
+                index.forget_key(key.position);
             }
-            None => Err(AppendError::Disk("reading a key's entry failed".to_owned())),
         }
+        Ok(earlier)
     }
 
+    /// Stores a decision spec durably and puts it in force for the Ingestor, unless it is in force already.
     async fn store_spec(
         &self,
         ingestor: IngestorUid,
@@ -312,19 +279,15 @@ impl Wal {
     ) -> Result<SpecDigest, AppendError> {
         let digest = SpecDigest::of(&text);
         let size = text.len() + ingestor.0.len();
-        if size > self.engine.options.record_bytes {
-            return Err(AppendError::TooLarge {
-                size,
-                limit: self.engine.options.record_bytes,
-            });
+        let limit = self.engine.options.record_bytes;
+        if size > limit {
+            return Err(AppendError::TooLarge { size, limit });
         }
         let commit = {
             let mut state = self.engine.state();
             state.check_accepting()?;
-            if state
-                .in_force(&ingestor)
-                .is_some_and(|spec| spec.digest == digest)
-            {
+            let in_force = state.spec_in_force(&ingestor);
+            if in_force.is_some_and(|spec| spec.digest == digest) {
                 return Ok(digest);
             }
             let number = state.index.number_or_insert(&ingestor);
@@ -335,18 +298,14 @@ impl Wal {
                 digest,
                 text,
             };
-            self.engine.stage(
-                &mut state,
-                Kind::Spec,
-                recover::SPEC_IN_FORCE,
-                &payload,
-                effect,
-            )
+            self.engine
+                .stage(&mut state, Kind::Spec, SPEC_IN_FORCE, &payload, effect)
         };
         commit.wait().await?;
         Ok(digest)
     }
 
+    /// Stores durably that an Ingestor was deleted, unless the journal doesn't know it or knows that already.
     async fn forget_ingestor(&self, ingestor: IngestorUid) -> Result<(), AppendError> {
         let commit = {
             let mut state = self.engine.state();
@@ -354,11 +313,8 @@ impl Wal {
             let Some(number) = state.index.number_of(&ingestor) else {
                 return Ok(());
             };
-            if state
-                .index
-                .ingestor(number)
-                .is_none_or(|ingestor| ingestor.forgotten)
-            {
+            let known = state.index.ingestor(number);
+            if known.is_none_or(|ingestor| ingestor.is_deleted) {
                 return Ok(());
             }
             let effect = Effect::Forget { ingestor: number };

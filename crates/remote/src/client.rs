@@ -15,7 +15,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tonic::{Status, transport::Channel};
+use tonic::{Code, Status, transport::Channel};
 use tracing::{info, warn};
 
 use self::{backoff::Backoff, link::RemoteSubscription, table::Table};
@@ -23,7 +23,7 @@ use super::{ANSWER, MESSAGE, codec, pb};
 use base::{Epoch, Holder, IngestorUid, LogId, SpecDigest, tasks::Tasks};
 use journal::{
     News, NewsCursor, SpecText, Subscription, SubscriptionError, Tally,
-    batch::{Batch, BatchCounts, NotTaken},
+    batch::{Batch, BatchCounts, NotTaken, Sourced},
     facts::Facts,
     outgoing::{Answer, NotSent, Sending, StoredObservations},
     port::{IngestorStates, Intake, Queues},
@@ -37,10 +37,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    /// The gateway can't be reached, or refuses the call.
     #[error("ask the gateway for its log: {0}")]
     Refused(#[source] Status),
-    /// The gateway accepted the call but sent nothing in time.
     #[error("ask the gateway for its log: no answer within {} s", CALL_TIMEOUT.as_secs())]
     Silent,
 }
@@ -50,7 +48,7 @@ pub enum ConnectError {
 #[derive(Debug)]
 pub struct Remote {
     shared: Arc<Shared>,
-    ended: Arc<DropGuard>,
+    stop_guard: Arc<DropGuard>,
 }
 
 #[derive(Debug)]
@@ -60,8 +58,8 @@ struct Shared {
     /// Name of the gateway's Pod; `None` if the gateway runs an earlier release, which does not send it.
     gateway: Option<Arc<str>>,
     table: Mutex<Table>,
-    changes: watch::Sender<u64>,
-    reached: watch::Sender<bool>,
+    fact_changes: watch::Sender<u64>,
+    is_reachable: watch::Sender<bool>,
     /// Cancelled when this client and its subscriptions are dropped, or when the gateway has restarted with another
     /// journal, for example on a new disk. It ends the connection.
     stop: CancellationToken,
@@ -80,7 +78,7 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
         .max_decoding_message_size(ANSWER)
         .max_encoding_message_size(MESSAGE);
     let mut watching = client.clone();
-    let first = async {
+    let snapshot = async {
         let mut updates = watching.watch(pb::WatchRequest {}).await?.into_inner();
         let mut table = Table::default();
         let mut gateway = None;
@@ -95,8 +93,8 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
         };
         Ok((log, gateway, table, updates))
     };
-    let first = tokio::time::timeout(CALL_TIMEOUT, first).await;
-    let (log, gateway, table, updates) = first
+    let snapshot = tokio::time::timeout(CALL_TIMEOUT, snapshot).await;
+    let (log, gateway, table, updates) = snapshot
         .map_err(|_elapsed| ConnectError::Silent)?
         .map_err(ConnectError::Refused)?;
     let stop = tasks.token().child_token();
@@ -105,27 +103,36 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
         log,
         gateway,
         table: Mutex::new(table),
-        changes: watch::Sender::new(0),
-        reached: watch::Sender::new(true),
+        fact_changes: watch::Sender::new(0),
+        is_reachable: watch::Sender::new(true),
         stop: stop.clone(),
         successor: OnceLock::new(),
         tasks: tasks.clone(),
     });
     let watching = Arc::clone(&shared);
     tasks.spawn("journal source", async move {
-        let stop = watching.stop.clone();
-        stop.run_until_cancelled(watching.watch_states(updates))
-            .await;
+        let watch = watching.watch_states(updates);
+        watching.stop.run_until_cancelled(watch).await;
     });
     Ok(Arc::new(Remote {
         shared,
-        ended: Arc::new(stop.drop_guard()),
+        stop_guard: Arc::new(stop.drop_guard()),
     }))
 }
 
 /// Creates the error of a call that comes after this client has ended.
-fn stopped() -> SubscriptionError {
+fn stopped_error() -> SubscriptionError {
     SubscriptionError::Unreachable("the source is over".to_owned())
+}
+
+/// Waits for the answer to a call to the gateway. After `CALL_TIMEOUT`, returns the text of an error instead.
+async fn in_time<T>(call: impl Future<Output = T>) -> Result<T, String> {
+    let answer = tokio::time::timeout(CALL_TIMEOUT, call).await;
+    answer.map_err(|_elapsed| "no answer in time".to_owned())
+}
+
+fn describe(status: &Status) -> String {
+    format!("{}: {}", status.code(), status.message())
 }
 
 fn stream_ended() -> Status {
@@ -138,20 +145,20 @@ fn malformed(error: codec::Malformed) -> Status {
 
 /// Converts the failure of a gRPC call to the gateway into the error that the user of the journal gets.
 fn unreachable(status: &Status) -> SubscriptionError {
-    SubscriptionError::Unreachable(format!("{}: {}", status.code(), status.message()))
+    SubscriptionError::Unreachable(describe(status))
 }
 
 impl Shared {
     /// Receives the event counts and states of the gateway's Ingestors, and connects again after each break. Ends
     /// when the gateway has restarted with another journal, for example on a new disk.
-    async fn watch_states(&self, first: tonic::Streaming<pb::Standing>) {
-        let mut updates = Some(first);
+    async fn watch_states(&self, first_stream: tonic::Streaming<pb::Standing>) {
+        let mut updates = Some(first_stream);
         let mut backoff = Backoff::default();
         loop {
             let pause = tokio::time::sleep(backoff.next(rand::random()));
-            let ended = match updates.take() {
+            let reason = match updates.take() {
                 Some(updates) => self.receive_states(updates, None).await,
-                None => match self.watch_again().await {
+                None => match self.reopen_watch().await {
                     Ok(updates) => {
                         backoff = Backoff::default();
                         self.receive_states(updates, Some(Table::default())).await
@@ -162,14 +169,14 @@ impl Shared {
             if self.stop.is_cancelled() {
                 return;
             }
-            if self.reached.send_replace(false) {
-                warn!(log = %self.log, status = %ended, "a gateway can't be reached; it is tried again");
+            if self.is_reachable.send_replace(false) {
+                warn!(log = %self.log, status = %reason, "a gateway can't be reached; it is tried again");
             }
             pause.await;
         }
     }
 
-    async fn watch_again(&self) -> Result<tonic::Streaming<pb::Standing>, Status> {
+    async fn reopen_watch(&self) -> Result<tonic::Streaming<pb::Standing>, Status> {
         let mut client = self.client.clone();
         let watching = tokio::time::timeout(CALL_TIMEOUT, client.watch(pb::WatchRequest {})).await;
         let watching = watching.map_err(|_elapsed| Status::deadline_exceeded("no answer"))??;
@@ -195,21 +202,21 @@ impl Shared {
                 return Status::unavailable("the gateway has another log");
             }
             let changes_facts = snapshot.is_some() || Table::changes_facts(&update);
-            let taken = match &mut snapshot {
+            let is_complete = match &mut snapshot {
                 Some(table) => table.apply(update),
                 None => self.table.lock().apply(update),
             };
-            match taken {
+            match is_complete {
                 Err(error) => return malformed(error),
                 Ok(false) => {}
                 Ok(true) => {
                     if let Some(table) = snapshot.take() {
                         self.table.lock().replace(table);
-                        self.reached.send_replace(true);
+                        self.is_reachable.send_replace(true);
                         info!(log = %self.log, "a gateway can be reached again");
                     }
                     if changes_facts {
-                        self.changes.send_modify(|count| *count += 1);
+                        self.fact_changes.send_modify(|count| *count += 1);
                     }
                 }
             }
@@ -226,7 +233,7 @@ impl Shared {
 
     fn ensure_running(&self) -> Result<(), SubscriptionError> {
         if self.stop.is_cancelled() {
-            return Err(stopped());
+            return Err(stopped_error());
         }
         Ok(())
     }
@@ -236,7 +243,7 @@ impl Remote {
     /// Returns a channel that always has the current answer to whether the gateway can be reached.
     #[must_use]
     pub fn reached(&self) -> watch::Receiver<bool> {
-        self.shared.reached.subscribe()
+        self.shared.is_reachable.subscribe()
     }
 
     /// Waits until the gateway has another journal, for example after a restart with a new disk, and returns the id
@@ -262,10 +269,9 @@ impl Queues for Remote {
     ) -> BoxFuture<'_, Result<Arc<dyn Subscription>, SubscriptionError>> {
         async move {
             self.shared.ensure_running()?;
-            let link =
-                RemoteSubscription::open(Arc::clone(&self.shared), Arc::clone(&self.ended), holder)
-                    .await?;
-            Ok(link as Arc<dyn Subscription>)
+            let (shared, guard) = (Arc::clone(&self.shared), Arc::clone(&self.stop_guard));
+            let subscription = RemoteSubscription::open(shared, guard, holder).await?;
+            Ok(subscription as Arc<dyn Subscription>)
         }
         .boxed()
     }
@@ -274,11 +280,8 @@ impl Queues for Remote {
         let mut client = self.shared.client.clone();
         async move {
             self.shared.ensure_running()?;
-            let asking = client.highest_epoch(pb::HighestEpochRequest {});
-            let answer = tokio::time::timeout(CALL_TIMEOUT, asking).await;
-            let answer = answer.map_err(|_elapsed| {
-                SubscriptionError::Unreachable("no answer in time".to_owned())
-            })?;
+            let answer = in_time(client.highest_epoch(pb::HighestEpochRequest {})).await;
+            let answer = answer.map_err(SubscriptionError::Unreachable)?;
             let answer = answer.map_err(|status| unreachable(&status))?;
             codec::epoch(answer.into_inner().epoch)
                 .map_err(|error| SubscriptionError::Unreachable(error.to_string()))
@@ -316,9 +319,9 @@ impl IngestorStates for Remote {
         facts.into_iter().collect()
     }
 
-    fn news(&self, heard: NewsCursor) -> News {
+    fn news(&self, since: NewsCursor) -> News {
         let mut table = self.shared.table.lock();
-        let (cursor, changed) = table.changes.since(heard.tallies);
+        let (cursor, changed) = table.changes.since(since.tallies);
         let tallies = changed.clone().map(|uid| {
             let tally = table.tallies.get(&uid).copied();
             (uid, tally)
@@ -338,19 +341,15 @@ impl IngestorStates for Remote {
     }
 
     fn changes(&self) -> watch::Receiver<u64> {
-        self.shared.changes.subscribe()
+        self.shared.fact_changes.subscribe()
     }
 
     fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>> {
         let ingestor = ingestor.0.as_ref().to_owned();
         let mut client = self.shared.client.clone();
         async move {
-            let asking = client.in_force(pb::InForceRequest { ingestor });
-            let answer = tokio::time::timeout(CALL_TIMEOUT, asking)
-                .await
-                .ok()?
-                .ok()?;
-            let text = codec::shared(answer.into_inner().text?);
+            let answer = in_time(client.in_force(pb::InForceRequest { ingestor })).await;
+            let text = codec::shared(answer.ok()?.ok()?.into_inner().text?);
             Some(SpecText {
                 digest: SpecDigest::of(&text),
                 text,
@@ -364,43 +363,32 @@ impl Intake for Remote {
     fn append_all(&self, mut batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         let mut client = self.shared.client.clone();
         async move {
-            let all = batch.events.len();
-            batch
-                .events
-                .retain(|event| event.body.len() <= codec::MOST_BODY);
-            let left_out = u64::try_from(all - batch.events.len()).unwrap_or(u64::MAX);
-            let unreachable = |why: String| NotTaken::Unreachable(why);
-            self.shared
-                .ensure_running()
-                .map_err(|error| unreachable(error.to_string()))?;
+            let count_before = batch.events.len();
+            let fits = |event: &Sourced| event.body.len() <= codec::MOST_BODY;
+            batch.events.retain(fits);
+            let too_large = u64::try_from(count_before - batch.events.len()).unwrap_or(u64::MAX);
+            let running = self.shared.ensure_running();
+            running.map_err(|error| NotTaken::Unreachable(error.to_string()))?;
             let messages = futures::stream::iter(codec::from_batch(batch));
-            let answer = tokio::time::timeout(CALL_TIMEOUT, client.append(messages)).await;
-            let answer = answer.map_err(|_elapsed| unreachable("no answer in time".to_owned()))?;
-            match answer {
-                Ok(response) => codec::outcome(response.into_inner()).map(|taken| BatchCounts {
-                    too_large: taken.too_large.saturating_add(left_out),
-                    ..taken
-                }),
-                Err(status) if status.code() == tonic::Code::Unimplemented => {
-                    Err(NotTaken::Unsupported)
-                }
-                Err(status) => Err(unreachable(format!(
-                    "{}: {}",
-                    status.code(),
-                    status.message()
-                ))),
-            }
+            let answer = in_time(client.append(messages)).await;
+            let mut counts = match answer.map_err(NotTaken::Unreachable)? {
+                Ok(response) => codec::outcome(response.into_inner()),
+                Err(status) if status.code() == Code::Unimplemented => Err(NotTaken::Unsupported),
+                Err(status) => Err(NotTaken::Unreachable(describe(&status))),
+            }?;
+            counts.too_large = counts.too_large.saturating_add(too_large);
+            Ok(counts)
         }
         .boxed()
     }
 
     fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()> {
-        let (mut client, StoredObservations { count, limit }) =
-            (self.shared.client.clone(), stored);
+        let mut client = self.shared.client.clone();
+        let StoredObservations { count, limit } = stored;
         async move {
             let reporting = client.report_stored(pb::ReportStoredRequest { count, limit });
             // The next report comes soon, and a gateway that can't be reached is logged elsewhere.
-            drop(tokio::time::timeout(CALL_TIMEOUT, reporting).await);
+            drop(in_time(reporting).await);
         }
         .boxed()
     }
@@ -408,19 +396,13 @@ impl Intake for Remote {
     fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
         let mut client = self.shared.client.clone();
         async move {
-            let unreachable = |why: String| NotSent::Unreachable(why);
-            self.shared
-                .ensure_running()
-                .map_err(|error| unreachable(error.to_string()))?;
-            let sending = client.send(codec::from_sending(sending));
-            let answer = tokio::time::timeout(CALL_TIMEOUT, sending).await;
-            let answer = answer.map_err(|_elapsed| unreachable("no answer in time".to_owned()))?;
-            match answer {
+            let running = self.shared.ensure_running();
+            running.map_err(|error| NotSent::Unreachable(error.to_string()))?;
+            let answer = in_time(client.send(codec::from_sending(sending))).await;
+            match answer.map_err(NotSent::Unreachable)? {
                 Ok(response) => codec::sent(response.into_inner()),
-                Err(status) if status.code() == tonic::Code::Unimplemented => {
-                    Err(NotSent::Unsupported)
-                }
-                Err(status) => Err(unreachable(status.to_string())),
+                Err(status) if status.code() == Code::Unimplemented => Err(NotSent::Unsupported),
+                Err(status) => Err(NotSent::Unreachable(status.to_string())),
             }
         }
         .boxed()

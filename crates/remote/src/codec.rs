@@ -12,7 +12,10 @@ use base::{BUCKETS, Bucket, Epoch, Holder, IngestorUid, Letter, Position, SpecDi
 use coordination::names::{self, MOST};
 use journal::{Claim, End, Ended, Fenced, FetchLimit, Items, SubscriptionError};
 
-use super::{FETCH_BYTES, FETCH_RECORDS, PIECE, pb};
+use super::{
+    FETCH_BYTES, FETCH_RECORDS, PIECE_BYTES,
+    pb::{self, failed::Why},
+};
 
 pub use batch::{Incoming, MOST_BODY, batch, from_batch, from_outcome, outcome};
 pub use event::{from_record, record};
@@ -38,21 +41,19 @@ pub fn ingestor(text: String) -> Result<IngestorUid, Malformed> {
 
 /// Parses the name of a Pod; `None` for text that can't be one.
 pub fn pod(text: &str) -> Option<Arc<str>> {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-    let is_name = (1..=253).contains(&text.len()) && text.bytes().all(plain);
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+    let is_name = (1..=253).contains(&text.len()) && text.bytes().all(is_allowed);
     is_name.then(|| text.into())
 }
 
-/// Parses the name of a core that owns buckets: `pod#incarnation`, where the incarnation is the number of the Pod's
-/// restarts.
+/// Parses the name of a core's run: `pod#incarnation`, where the incarnation is the number of the Pod's restarts.
 pub fn holder(text: &str) -> Result<Holder, Malformed> {
-    let holder: names::Holder = text
-        .parse()
-        .map_err(|_not| Malformed("a holder is `pod#incarnation`"))?;
+    let holder = text.parse::<names::Holder>();
+    let holder = holder.map_err(|_invalid| Malformed("a holder is `pod#incarnation`"))?;
     Ok(Holder::from(&holder))
 }
 
-fn bucket(number: u32) -> Result<Bucket, Malformed> {
+fn parse_bucket(number: u32) -> Result<Bucket, Malformed> {
     match u16::try_from(number) {
         Ok(number) if number < BUCKETS => Ok(Bucket(number)),
         _ => Err(Malformed("a bucket is 0 to 1023")),
@@ -64,7 +65,7 @@ pub fn buckets(numbers: &[u32]) -> Result<Vec<Bucket>, Malformed> {
     if numbers.len() > usize::from(BUCKETS) {
         return Err(Malformed("more buckets than there are"));
     }
-    numbers.iter().map(|number| bucket(*number)).collect()
+    numbers.iter().map(|number| parse_bucket(*number)).collect()
 }
 
 /// Parses the epoch of a bucket, a number below 2^52 that rises with each assignment of the bucket.
@@ -75,7 +76,7 @@ pub fn epoch(number: u64) -> Result<Epoch, Malformed> {
     Ok(Epoch(number))
 }
 
-fn position(number: u64) -> Result<Position, Malformed> {
+fn parse_position(number: u64) -> Result<Position, Malformed> {
     if number > MOST {
         return Err(Malformed("a position is below 2^52"));
     }
@@ -84,10 +85,10 @@ fn position(number: u64) -> Result<Position, Malformed> {
 
 /// Parses the SHA-256 digest of a decision spec, the text of an Ingestor's rules for its events.
 pub fn digest(bytes: &[u8]) -> Result<SpecDigest, Malformed> {
-    Ok(SpecDigest(array(bytes, "a digest has 32 bytes")?))
+    Ok(SpecDigest(parse_array(bytes, "a digest has 32 bytes")?))
 }
 
-fn array<const N: usize>(bytes: &[u8], rule: &'static str) -> Result<[u8; N], Malformed> {
+fn parse_array<const N: usize>(bytes: &[u8], rule: &'static str) -> Result<[u8; N], Malformed> {
     bytes.try_into().map_err(|_other| Malformed(rule))
 }
 
@@ -97,13 +98,13 @@ pub fn claims(claims: Vec<pb::Claim>) -> Result<Vec<Claim>, Malformed> {
     if claims.len() > usize::from(BUCKETS) {
         return Err(Malformed("more claims than there are buckets"));
     }
-    let read = |claim: pb::Claim| {
+    let parse = |claim: pb::Claim| {
         Ok(Claim {
-            bucket: bucket(claim.bucket)?,
+            bucket: parse_bucket(claim.bucket)?,
             epoch: claim.epoch.map(epoch).transpose()?,
         })
     };
-    claims.into_iter().map(read).collect()
+    claims.into_iter().map(parse).collect()
 }
 
 #[must_use]
@@ -114,6 +115,12 @@ pub fn from_claim(claim: &Claim) -> pb::Claim {
     }
 }
 
+/// Returns the message that claims a bucket under a known epoch.
+pub(crate) fn claim_at(bucket: Bucket, epoch: Epoch) -> pb::Claim {
+    let epoch = Some(epoch);
+    from_claim(&Claim { bucket, epoch })
+}
+
 /// Converts a message that names the owner of a bucket. The name is empty if no core owns the bucket.
 pub fn fenced(fenced: pb::Fenced) -> Result<Fenced, Malformed> {
     let holder = if fenced.holder.is_empty() {
@@ -122,7 +129,7 @@ pub fn fenced(fenced: pb::Fenced) -> Result<Fenced, Malformed> {
         holder(&fenced.holder)?
     };
     Ok(Fenced {
-        bucket: bucket(fenced.bucket)?,
+        bucket: parse_bucket(fenced.bucket)?,
         epoch: epoch(fenced.epoch)?,
         holder,
     })
@@ -139,8 +146,7 @@ pub fn from_fenced(fenced: &Fenced) -> pb::Fenced {
 
 // === fetches and commits ===
 
-/// Converts the maximum number and size of the events that a core asks for. Higher values are lowered to the limits
-/// for one answer.
+/// Converts the number and size of the events that a core asks for, lowered to the limits for one answer.
 pub fn limit(records: u32, bytes: u64) -> Result<FetchLimit, Malformed> {
     let records = NonZeroU32::new(records.min(FETCH_RECORDS));
     Ok(FetchLimit {
@@ -151,10 +157,10 @@ pub fn limit(records: u32, bytes: u64) -> Result<FetchLimit, Malformed> {
 
 /// Converts the position in the journal after which a core asks for events; `None` for the first events.
 pub fn after(after: Option<u64>) -> Result<Option<Position>, Malformed> {
-    after.map(position).transpose()
+    after.map(parse_position).transpose()
 }
 
-fn end(end: i32) -> Result<End, Malformed> {
+fn parse_end(end: i32) -> Result<End, Malformed> {
     match pb::End::try_from(end) {
         Ok(pb::End::Filtered) => Ok(End::Filtered),
         Ok(pb::End::Deduplicated) => Ok(End::Deduplicated),
@@ -173,7 +179,7 @@ const fn from_end(end: End) -> pb::End {
     }
 }
 
-fn items(counts: Option<pb::Counts>) -> Result<Items, Malformed> {
+fn parse_items(counts: Option<pb::Counts>) -> Result<Items, Malformed> {
     let counts = counts.unwrap_or_default();
     let count =
         |count: u64| u32::try_from(count).map_err(|_large| Malformed("items are below 2^32"));
@@ -201,9 +207,9 @@ pub fn ended(ended: pb::Ended) -> Result<Ended, Malformed> {
         message: letter.message,
     };
     Ok(Ended {
-        position: position(ended.position)?,
-        end: end(ended.end)?,
-        items: items(ended.items)?,
+        position: parse_position(ended.position)?,
+        end: parse_end(ended.end)?,
+        items: parse_items(ended.items)?,
         letters: ended.letters.into_iter().map(letter).collect(),
         observation: ended.observation.map(Into::into),
     })
@@ -213,11 +219,11 @@ pub fn ended(ended: pb::Ended) -> Result<Ended, Malformed> {
 /// error texts are cut to equal lengths, but the reasons stay complete.
 #[must_use]
 pub fn from_ended(ended: Ended) -> pb::Ended {
-    let share = PIECE / ended.letters.len().max(1);
+    let max_message = PIECE_BYTES / ended.letters.len().max(1);
     let letter = |letter: Letter| pb::Letter {
         index: letter.index,
         reason: letter.reason.as_ref().to_owned(),
-        message: truncated(letter.message, share),
+        message: truncated(letter.message, max_message),
     };
     pb::Ended {
         position: ended.position.0,
@@ -228,8 +234,8 @@ pub fn from_ended(ended: Ended) -> pb::Ended {
     }
 }
 
-fn truncated(mut text: String, longest: usize) -> String {
-    text.truncate(text.floor_char_boundary(longest));
+fn truncated(mut text: String, max_bytes: usize) -> String {
+    text.truncate(text.floor_char_boundary(max_bytes));
     text
 }
 
@@ -238,26 +244,25 @@ fn truncated(mut text: String, longest: usize) -> String {
 /// Converts the error of a core's request into a message. Returns `None` if the journal closes, because that ends
 /// the whole connection and not only the request.
 #[must_use]
-pub fn from_error(error: SubscriptionError) -> Option<pb::failed::Why> {
+pub fn from_error(error: SubscriptionError) -> Option<Why> {
     match error {
-        SubscriptionError::Fenced(fenced) => Some(pb::failed::Why::Fenced(from_fenced(&fenced))),
-        SubscriptionError::Disk(why) => Some(pb::failed::Why::Disk(truncated(why, PIECE))),
-        SubscriptionError::Unreachable(why) => {
-            Some(pb::failed::Why::Unreachable(truncated(why, PIECE)))
-        }
+        SubscriptionError::Fenced(fenced) => Some(Why::Fenced(from_fenced(&fenced))),
+        SubscriptionError::Disk(why) => Some(Why::Disk(truncated(why, PIECE_BYTES))),
+        SubscriptionError::Unreachable(why) => Some(Why::Unreachable(truncated(why, PIECE_BYTES))),
         SubscriptionError::Closing => None,
     }
 }
 
-pub fn error(why: Option<pb::failed::Why>) -> Result<SubscriptionError, Malformed> {
+pub fn error(why: Option<Why>) -> Result<SubscriptionError, Malformed> {
     match why {
-        Some(pb::failed::Why::Fenced(held)) => Ok(fenced(held)?.into()),
-        Some(pb::failed::Why::Disk(why)) => Ok(SubscriptionError::Disk(why)),
-        Some(pb::failed::Why::Unreachable(why)) => Ok(SubscriptionError::Unreachable(why)),
+        Some(Why::Fenced(owner)) => Ok(fenced(owner)?.into()),
+        Some(Why::Disk(why)) => Ok(SubscriptionError::Disk(why)),
+        Some(Why::Unreachable(why)) => Ok(SubscriptionError::Unreachable(why)),
         None => Err(Malformed("a failure says why")),
     }
 }
 
+/// Converts the text of a decision spec into the form in which tasks share it.
 #[must_use]
 pub fn shared(text: String) -> Arc<str> {
     text.into()

@@ -1,7 +1,7 @@
 //! Serves a gateway's journal to the cores of the fleet.
 //!
-//! Whatever a core sends, the gateway holds no more for it than one decoded message, `CALLS` calls,
-//! the records of `FETCHES` fetches, and the few messages that wait to be sent. A core that takes
+//! Whatever a core sends, the gateway holds no more for it than one decoded message, `MAX_CALLS` calls,
+//! the records of `MAX_FETCHES` fetches, and the few messages that wait to be sent. A core that takes
 //! nothing for half a minute is disconnected.
 
 mod append;
@@ -12,9 +12,9 @@ mod state_feed;
 
 use std::sync::Arc;
 
-use futures::{StreamExt as _, stream, stream::BoxStream};
+use futures::stream::BoxStream;
 use prometheus::Registry;
-use tokio::sync::mpsc;
+use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::debug;
 
@@ -30,8 +30,7 @@ use base::{Bucket, Holder, tasks::Tasks};
 use journal::{Source, SubscriptionError, outgoing::StoredObservations};
 use peer::PeerIdentity;
 
-/// Maximum number of messages to a core that wait to be sent on one connection. With the usual maximum of 256 KiB
-/// each, these are 4 MiB.
+/// Maximum number of messages that wait to be sent on one connection: 4 MiB, with at most 256 KiB each as usual.
 const SEND_QUEUE_LENGTH: usize = 16;
 
 /// Maximum number of cores that can watch the states of a gateway's Ingestors at the same time. A fleet has at most
@@ -51,11 +50,11 @@ struct Shared {
     map: Arc<dyn MapView>,
     state_feed: StateFeed,
     sessions: Sessions,
-    watchers: Arc<tokio::sync::Semaphore>,
+    watcher_permits: Arc<Semaphore>,
     /// Limits how many events from sources inside the cluster the cores may store in the journal.
     limit: Arc<dyn SourceLimit>,
     /// Limits how many batches of events from cores are stored at once.
-    batches: tokio::sync::Semaphore,
+    batch_permits: Semaphore,
     metrics: Metrics,
     tasks: Tasks,
 }
@@ -94,8 +93,8 @@ pub fn service_within(
             map,
             limit,
             sessions: Sessions::default(),
-            watchers: Arc::new(tokio::sync::Semaphore::new(MAX_WATCHERS)),
-            batches: tokio::sync::Semaphore::new(append::MAX_BATCHES),
+            watcher_permits: Arc::new(Semaphore::new(MAX_WATCHERS)),
+            batch_permits: Semaphore::new(append::MAX_BATCHES),
             metrics,
             tasks: tasks.clone(),
         }),
@@ -116,16 +115,6 @@ fn to_status(error: &SubscriptionError) -> Status {
     Status::unavailable(error.to_string())
 }
 
-fn into_stream<T: Send + 'static>(
-    messages: mpsc::Receiver<Result<T, Status>>,
-) -> BoxStream<'static, Result<T, Status>> {
-    stream::unfold(messages, |mut messages| async {
-        let message = messages.recv().await?;
-        Some((message, messages))
-    })
-    .boxed()
-}
-
 #[tonic::async_trait]
 impl pb::journal_server::Journal for Served {
     type FollowStream = BoxStream<'static, Result<pb::Tell, Status>>;
@@ -136,25 +125,22 @@ impl pb::journal_server::Journal for Served {
         request: Request<Streaming<pb::Ask>>,
     ) -> Result<Response<Self::FollowStream>, Status> {
         let peer = peer_identity(&request)?;
-        let asks = request.into_inner();
-        let (sender, messages) = mpsc::channel(SEND_QUEUE_LENGTH);
-        let shared = Arc::clone(&self.shared);
-        let stop = self.shared.tasks.token();
-        self.shared
-            .tasks
-            .spawn_contained("journal subscription", async move {
-                let out = Outbox::new(sender);
-                let ended = tokio::select! {
-                    () = stop.cancelled() => Err(Status::unavailable("the gateway stops")),
-                    () = out.closed() => Ok(()),
-                    ended = session::run(&shared, &peer, asks, &out) => ended,
-                };
-                if let Err(status) = ended {
-                    debug!(%peer, %status, "a subscription ends");
-                    out.end(status);
-                }
-            });
-        Ok(Response::new(into_stream(messages)))
+        let requests = request.into_inner();
+        let (outbox, messages) = Outbox::new(SEND_QUEUE_LENGTH);
+        let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.tasks);
+        let stop = tasks.token();
+        tasks.spawn_contained("journal subscription", async move {
+            let result = tokio::select! {
+                () = stop.cancelled() => Err(Status::unavailable("the gateway stops")),
+                () = outbox.closed() => Ok(()),
+                result = session::run(&shared, &peer, requests, &outbox) => result,
+            };
+            if let Err(status) = result {
+                debug!(%peer, %status, "a subscription ends");
+                outbox.end(status);
+            }
+        });
+        Ok(Response::new(messages))
     }
 
     async fn watch(
@@ -162,27 +148,23 @@ impl pb::journal_server::Journal for Served {
         request: Request<pb::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         peer_identity(&request)?;
-        let permit = Arc::clone(&self.shared.watchers).try_acquire_owned();
+        let permit = Arc::clone(&self.shared.watcher_permits).try_acquire_owned();
         let permit = permit.map_err(|_full| Status::resource_exhausted("too many watch"))?;
-        let (sender, messages) = mpsc::channel(1);
-        let shared = Arc::clone(&self.shared);
-        let stop = self.shared.tasks.token();
-        self.shared
-            .tasks
-            .spawn_contained("journal watch", async move {
-                let _permit = permit;
-                let out = Outbox::new(sender);
-                tokio::select! {
-                    () = stop.cancelled() => {}
-                    () = out.closed() => {}
-                    ended = shared.state_feed.send_updates(&out) => {
-                        if let Err(status) = ended {
-                            out.end(status);
-                        }
-                    }
-                }
-            });
-        Ok(Response::new(into_stream(messages)))
+        let (outbox, messages) = Outbox::new(1);
+        let (shared, tasks) = (Arc::clone(&self.shared), &self.shared.tasks);
+        let stop = tasks.token();
+        tasks.spawn_contained("journal watch", async move {
+            let _permit = permit;
+            let result = tokio::select! {
+                () = stop.cancelled() => Ok(()),
+                () = outbox.closed() => Ok(()),
+                result = shared.state_feed.send_updates(&outbox) => result,
+            };
+            if let Err(status) = result {
+                outbox.end(status);
+            }
+        });
+        Ok(Response::new(messages))
     }
 
     async fn in_force(
@@ -212,8 +194,8 @@ impl pb::journal_server::Journal for Served {
         request: Request<Streaming<pb::AppendRequest>>,
     ) -> Result<Response<pb::AppendResponse>, Status> {
         let peer = peer_identity(&request)?;
-        let taken = append::run(&self.shared, &peer, request.into_inner()).await?;
-        Ok(Response::new(taken))
+        let response = append::run(&self.shared, &peer, request.into_inner()).await?;
+        Ok(Response::new(response))
     }
 
     async fn report_stored(
@@ -252,8 +234,8 @@ impl Shared {
     fn check_holder(&self, peer: &PeerIdentity, holder: &Holder) -> Result<(), Status> {
         let pod = holder.0.split('#').next().unwrap_or_default();
         match &peer.pod {
-            Some(of_certificate) if **of_certificate != *pod => {
-                let why = format!("the certificate is of pod {of_certificate}, not of {pod}");
+            Some(certified_pod) if **certified_pod != *pod => {
+                let why = format!("the certificate is of pod {certified_pod}, not of {pod}");
                 self.metrics.refuse(peer, RefusalReason::Holder, &why);
                 Err(Status::permission_denied(why))
             }

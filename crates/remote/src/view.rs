@@ -21,16 +21,14 @@ pub struct Named {
 
 /// Newest `ShardMap` that a gateway knows. It tells which core owns which bucket.
 pub trait MapView: Send + Sync + fmt::Debug + 'static {
-    /// Returns the core that owns a bucket according to the newest `ShardMap`. `None` if the gateway has seen no
-    /// map yet, or no core owns the bucket.
+    /// Returns the owner of a bucket in the newest `ShardMap`. `None`: there is no map yet, or no owner.
     fn bucket(&self, bucket: Bucket) -> Option<Named>;
 
     /// Returns a counter that rises with every new `ShardMap`.
     fn changes(&self) -> watch::Receiver<u64>;
 }
 
-/// [`MapView`] of a gateway that has no `ShardMap`, the object that assigns buckets to cores. So the gateway never
-/// refuses a bucket to a core because the map assigns it to another core.
+/// [`MapView`] of a gateway that has no `ShardMap`, and so refuses no bucket because of one.
 #[derive(Debug, Default)]
 pub struct NoMap {
     changes: watch::Sender<u64>,
@@ -50,16 +48,16 @@ impl MapView for NoMap {
 /// or the map is older than `epoch`, the version that assigned the bucket to `holder`.
 #[must_use]
 pub fn refusal(
-    named: Option<Named>,
+    owner: Option<Named>,
     holder: &Holder,
     bucket: Bucket,
     epoch: Epoch,
 ) -> Option<Fenced> {
-    let named = named?;
-    (named.version >= epoch.0 && named.holder != *holder).then_some(Fenced {
+    let owner = owner?;
+    (owner.version >= epoch.0 && owner.holder != *holder).then_some(Fenced {
         bucket,
-        epoch: named.epoch,
-        holder: named.holder,
+        epoch: owner.epoch,
+        holder: owner.holder,
     })
 }
 

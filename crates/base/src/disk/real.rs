@@ -17,7 +17,7 @@ use super::{Disk, DiskFile, make_dir};
 #[derive(Debug)]
 pub struct RealDisk {
     dir: PathBuf,
-    handle: File,
+    dir_handle: File,
     /// The open lock file. Closing it releases the lock.
     lock: Mutex<Option<File>>,
 }
@@ -25,13 +25,8 @@ pub struct RealDisk {
 /// Reason why a directory can't be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenDirError {
-    /// Another process has locked the directory.
     #[error("{} is in use by another process: stop it, or name another directory", dir.display())]
-    InUse {
-        /// The locked directory.
-        dir: PathBuf,
-    },
-    /// The operating system reported an error.
+    InUse { dir: PathBuf },
     #[error("cannot use the directory {}", dir.display())]
     Io {
         dir: PathBuf,
@@ -50,34 +45,30 @@ impl RealDisk {
         reason = "opens the directory; the trait's opens a file in it"
     )]
     pub fn open(dir: &Path) -> Result<Self, OpenDirError> {
-        let failed = |source| OpenDirError::Io {
+        let io_error = |source| OpenDirError::Io {
             dir: dir.to_owned(),
             source,
         };
-        make_dir(dir).map_err(failed)?;
-        let lock = private(OpenOptions::new().create(true).truncate(false))
+        make_dir(dir).map_err(io_error)?;
+        let lock = owner_only(OpenOptions::new().create(true).truncate(false))
             .open(dir.join("lock"))
-            .map_err(failed)?;
+            .map_err(io_error)?;
         match lock.try_lock() {
             Ok(()) => {}
-            Err(TryLockError::WouldBlock) => {
-                return Err(OpenDirError::InUse {
-                    dir: dir.to_owned(),
-                });
-            }
-            Err(TryLockError::Error(source)) => return Err(failed(source)),
+            Err(TryLockError::WouldBlock) => return Err(OpenDirError::InUse { dir: dir.into() }),
+            Err(TryLockError::Error(source)) => return Err(io_error(source)),
         }
-        let handle = File::open(dir).map_err(failed)?;
+        let dir_handle = File::open(dir).map_err(io_error)?;
         Ok(Self {
             dir: dir.to_owned(),
-            handle,
+            dir_handle,
             lock: Mutex::new(Some(lock)),
         })
     }
 }
 
 /// Sets the mode of new files to 0600: they hold events and Secrets.
-fn private(options: &mut OpenOptions) -> &mut OpenOptions {
+fn owner_only(options: &mut OpenOptions) -> &mut OpenOptions {
     options.read(true).write(true).mode(0o600)
 }
 
@@ -95,13 +86,13 @@ impl Disk for RealDisk {
     }
 
     fn create(&self, name: &str, allocate: u64) -> io::Result<Arc<dyn DiskFile>> {
-        let file = private(OpenOptions::new().create_new(true)).open(self.dir.join(name))?;
+        let file = owner_only(OpenOptions::new().create_new(true)).open(self.dir.join(name))?;
         if allocate == 0 {
-            return Ok(Arc::new(RealFile { file }));
+            return Ok(Arc::new(RealFile(file)));
         }
         match rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, allocate) {
             // A file system without preallocation: the file grows as it is written.
-            Ok(()) | Err(Errno::OPNOTSUPP) => Ok(Arc::new(RealFile { file })),
+            Ok(()) | Err(Errno::OPNOTSUPP) => Ok(Arc::new(RealFile(file))),
             Err(error) => {
                 fs::remove_file(self.dir.join(name))?;
                 Err(error.into())
@@ -110,8 +101,8 @@ impl Disk for RealDisk {
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        let file = private(&mut OpenOptions::new()).open(self.dir.join(name))?;
-        Ok(Arc::new(RealFile { file }))
+        let file = owner_only(&mut OpenOptions::new()).open(self.dir.join(name))?;
+        Ok(Arc::new(RealFile(file)))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -123,7 +114,7 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self) -> io::Result<()> {
-        self.handle.sync_all()
+        self.dir_handle.sync_all()
     }
 
     fn release(&self) {
@@ -132,38 +123,39 @@ impl Disk for RealDisk {
 }
 
 #[derive(Debug)]
-struct RealFile {
-    file: File,
-}
+struct RealFile(File);
 
 impl DiskFile for RealFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all_at(bytes, offset)
+        self.0.write_all_at(bytes, offset)
     }
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
-        let mut done = 0;
-        while let Some(rest) = into.get_mut(done..).filter(|rest| !rest.is_empty()) {
-            let at = offset + u64::try_from(done).unwrap_or(u64::MAX);
-            match self.file.read_at(rest, at) {
+        let mut filled = 0;
+        while let Some(unfilled) = into
+            .get_mut(filled..)
+            .filter(|unfilled| !unfilled.is_empty())
+        {
+            let position = offset + u64::try_from(filled).unwrap_or(u64::MAX);
+            match self.0.read_at(unfilled, position) {
                 Ok(0) => break,
-                Ok(read) => done += read,
+                Ok(count) => filled += count,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(done)
+        Ok(filled)
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
+        self.0.sync_data()
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len)
+        self.0.set_len(len)
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
+        Ok(self.0.metadata()?.len())
     }
 }

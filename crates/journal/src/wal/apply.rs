@@ -6,12 +6,13 @@ use super::{
     entry::PlainEnd,
     format::EntryLocation,
     index::{Letters, NewRecord},
-    stage::{Effect, Moved, Op, Staged, StagedBatch, State, answer},
+    stage::{Effect, Moved, Op, Staged, StagedBatch, State, send_reply},
 };
 use crate::{Ended, SubscriptionError};
 use base::{Epoch, Millis};
 
 impl State {
+    /// Adds events that have become durable to their Ingestors' queues.
     pub(super) fn apply_events(&mut self, ops: &[(EntryLocation, Op)]) {
         for (location, op) in ops {
             let Effect::Event(record) = &op.effect else {
@@ -25,7 +26,7 @@ impl State {
             if record.key.is_some() {
                 self.index.evict_excess_keys(record.ingestor);
             }
-            self.recent.push(record.position, record.ingestor);
+            self.recent_events.push(record.position, record.ingestor);
             self.appended += 1;
             self.mark_queue_dirty(record.ingestor);
         }
@@ -33,22 +34,18 @@ impl State {
 
     /// Marks an Ingestor's queue as having a new event, for each core that subscribes to it.
     fn mark_queue_dirty(&mut self, number: u32) {
-        let Some(bucket) = self
-            .index
-            .ingestor(number)
-            .map(|ingestor| ingestor.bucket.0)
-        else {
+        let Some(ingestor) = self.index.ingestor(number) else {
             return;
         };
-        let Some(ids) = self.subscribers.by_bucket.get(&bucket) else {
+        let Some(ids) = self.subscribers.by_bucket.get(&ingestor.bucket.0) else {
             return;
         };
         for id in ids {
-            let Some(subscriber) = self.subscribers.all.get_mut(id) else {
+            let Some(subscriber) = self.subscribers.by_id.get_mut(id) else {
                 continue;
             };
-            subscriber.dirty.insert(number);
-            if !std::mem::replace(&mut subscriber.woken, true) {
+            subscriber.dirty_queues.insert(number);
+            if !std::mem::replace(&mut subscriber.is_wake_queued, true) {
                 self.subscribers.to_wake.push(*id);
             }
         }
@@ -56,8 +53,8 @@ impl State {
 
     pub(super) fn wake_subscribers(&mut self) {
         for id in std::mem::take(&mut self.subscribers.to_wake) {
-            if let Some(subscriber) = self.subscribers.all.get_mut(&id) {
-                subscriber.woken = false;
+            if let Some(subscriber) = self.subscribers.by_id.get_mut(&id) {
+                subscriber.is_wake_queued = false;
                 subscriber.notify.notify_waiters();
             }
         }
@@ -66,10 +63,11 @@ impl State {
     /// Caches the events that were just written, because a core will soon fetch them.
     pub(super) fn cache_events(&mut self, chunk: Option<Chunk>) {
         if let Some(buffer) = chunk.and_then(|chunk| self.cache.push(chunk)) {
-            self.spare = buffer;
+            self.spare_buffer = buffer;
         }
     }
 
+    /// Applies the durable entries that are no events, in their order, and answers the callers that wait for them.
     pub(super) fn apply_control(&mut self, engine: &Engine, mut batch: StagedBatch, now: Millis) {
         for (location, op) in batch.take_ops() {
             match op.effect {
@@ -79,7 +77,7 @@ impl State {
                     text,
                 } => {
                     self.index.put_spec(ingestor, digest, text, location, now);
-                    self.index.put_in_force(ingestor, Some(digest), now);
+                    self.index.set_in_force(ingestor, Some(digest), now);
                 }
                 Effect::Commit {
                     ingestor,
@@ -87,39 +85,48 @@ impl State {
                     ends,
                     reply,
                 } => {
-                    let result = self.may_commit(ingestor, epoch);
-                    self.release_ends(ends.iter());
+                    let result = self.check_commit(ingestor, epoch);
+                    self.release_ends(&ends);
                     if result.is_ok() {
                         for ended in ends {
                             self.apply_end(ingestor, ended);
                         }
                     }
-                    answer(reply, result);
+                    send_reply(reply, result);
                 }
                 Effect::Letter {
                     ingestor,
                     epoch,
                     ended,
-                    replays,
-                    at,
+                    replay_of,
+                    failed_at,
                     reply,
                 } => {
-                    let result = self.may_commit(ingestor, epoch);
-                    self.release_ends([ended.as_ref()].into_iter());
+                    let result = self.check_commit(ingestor, epoch);
+                    self.release_ends([ended.as_ref()]);
                     if result.is_ok() {
-                        self.apply_letter(ingestor, *ended, replays, (at, location));
+                        let items = ended.letters.iter().map(|letter| (letter.index, false));
+                        let letters = Letters {
+                            location,
+                            failed_at,
+                            ingestor,
+                            items: items.collect(),
+                            replay_of,
+                        };
+                        let position = ended.position.0;
+                        if self.apply_end(ingestor, *ended) {
+                            self.index.add_letters(position, letters);
+                        }
                     }
-                    answer(reply, result);
+                    send_reply(reply, result);
                 }
-                Effect::Take {
+                Effect::Claim {
                     subscriber,
                     holder,
                     epoch,
                     buckets,
                     reply,
-                } => {
-                    self.apply_claim(subscriber, &holder, epoch, &buckets, reply);
-                }
+                } => self.apply_claim(subscriber, &holder, epoch, &buckets, reply),
                 Effect::Forget { ingestor } => self.index.forget(ingestor, now),
                 Effect::Moved { from, kind } => self.apply_move(kind, from, location),
                 Effect::Event(_) => {}
@@ -131,63 +138,38 @@ impl State {
         }
     }
 
-    fn may_commit(&mut self, ingestor: u32, epoch: Epoch) -> Result<(), SubscriptionError> {
-        let result = self.index.may_commit(ingestor, epoch);
+    /// Checks that the Ingestor's bucket is still held under `epoch`, and counts a refusal.
+    fn check_commit(&mut self, ingestor: u32, epoch: Epoch) -> Result<(), SubscriptionError> {
+        let result = self.index.check_commit(ingestor, epoch);
         if result.is_err() {
-            self.claims.commits_refused += 1;
+            self.claim_stats.commits_refused += 1;
         }
         Ok(result?)
     }
 
+    /// Stores an event's outcome and passes it to those who wait for it. Returns false if the event had one already.
     fn apply_end(&mut self, ingestor: u32, ended: Ended) -> bool {
         let plain = PlainEnd {
             position: ended.position.0,
             end: ended.end,
             items: ended.items,
         };
-        let first = self.index.end_record(ingestor, &plain);
-        if first && !self.waiters.is_empty() {
+        let is_first_end = self.index.end_record(ingestor, &plain);
+        if is_first_end && !self.waiters.is_empty() {
             for (_, waiter) in self.waiters.remove(&plain.position).unwrap_or_default() {
                 // The caller may have stopped waiting.
                 drop(waiter.send(ended.clone()));
             }
         }
-        first
+        is_first_end
     }
 
-    fn apply_letter(
-        &mut self,
-        ingestor: u32,
-        ended: Ended,
-        replays: Option<u64>,
-        (at, location): (Millis, EntryLocation),
-    ) {
-        let position = ended.position.0;
-        let items = ended
-            .letters
-            .iter()
-            .map(|letter| (letter.index, false))
-            .collect();
-        if self.apply_end(ingestor, ended) {
-            self.index.add_letters(
-                position,
-                Letters {
-                    location,
-                    at,
-                    ingestor,
-                    items,
-                    replays,
-                },
-            );
-        }
-    }
-
+    /// Records the new locations of the entries that were copied out of an old segment.
     pub(super) fn apply_carried(&mut self, mut carried: Staged) {
         for (to, op) in carried.control.take_ops() {
-            let Effect::Moved { from, kind } = op.effect else {
-                continue;
-            };
-            self.apply_move(kind, from, to);
+            if let Effect::Moved { from, kind } = op.effect {
+                self.apply_move(kind, from, to);
+            }
         }
     }
 

@@ -13,34 +13,32 @@ pub(super) enum CommitFailure {
     Disk(Arc<str>),
 }
 
-/// Pending result of a group commit to the journal. All callers whose entries are in the commit share it: one
-/// allocation for hundreds of them.
+/// Pending result of a group commit. All callers with entries in it share it: one allocation for hundreds of them.
 #[derive(Debug, Default)]
 pub(super) struct CommitResult {
-    done: OnceLock<Result<(), CommitFailure>>,
+    result: OnceLock<Result<(), CommitFailure>>,
     notify: Notify,
 }
 
 impl CommitResult {
     pub(super) fn complete(&self, result: Result<(), CommitFailure>) {
         // Only the committer sets the result, and only the first one counts.
-        if self.done.set(result).is_ok() {
+        if self.result.set(result).is_ok() {
             self.notify.notify_waiters();
         }
     }
 
+    /// Waits until the group commit is durable or has failed.
     pub(super) async fn wait(&self) -> Result<(), CommitFailure> {
         let notified = self.notify.notified();
         tokio::pin!(notified);
         notified.as_mut().enable();
-        if let Some(result) = self.done.get() {
+        if let Some(result) = self.result.get() {
             return result.clone();
         }
         notified.await;
-        self.done
-            .get()
-            .cloned()
-            .unwrap_or_else(|| Err(CommitFailure::Disk("the commit was lost".into())))
+        let result = self.result.get().cloned();
+        result.unwrap_or_else(|| Err(CommitFailure::Disk("the commit was lost".into())))
     }
 }
 

@@ -39,8 +39,7 @@ fn read_letter_id(fields: &mut Fields<'_>) -> Option<LetterId> {
 
 // === Ends ===
 
-/// Flag of an event with exactly one item, because it wasn't split. The event and the item then have the same
-/// outcome.
+/// Flag of an event with exactly one item, which has the same outcome as the event.
 const SINGLE: u8 = 0x80;
 
 const ENDS: [End; 4] = [
@@ -63,8 +62,7 @@ pub(super) fn end_from_code(code: u8) -> Option<End> {
     ENDS.get(usize::from(code)).copied()
 }
 
-/// Returns the number of items for each outcome, for an event with only one item: 1 for the outcome `read_end`, and
-/// 0 for the others.
+/// Returns the item counts of an event with only one item: 1 for the outcome `end`, and 0 for the others.
 pub(super) fn single_item(end: End) -> Items {
     let mut items = Items::default();
     match end {
@@ -76,6 +74,7 @@ pub(super) fn single_item(end: End) -> Items {
     items
 }
 
+/// Encodes an event's outcome. Its item counts are left out if it has exactly one item.
 fn put_end(out: &mut Vec<u8>, end: End, items: &Items) {
     if *items == single_item(end) {
         out.push(end_code(end) | SINGLE);
@@ -92,6 +91,7 @@ fn put_end(out: &mut Vec<u8>, end: End, items: &Items) {
     }
 }
 
+/// Decodes an event's outcome with its item counts.
 fn read_end(fields: &mut Fields<'_>) -> Option<(End, Items)> {
     let code = fields.u8()?;
     let end = end_from_code(code & !SINGLE)?;
@@ -107,8 +107,7 @@ fn read_end(fields: &mut Fields<'_>) -> Option<(End, Items)> {
     Some((end, items))
 }
 
-/// Outcome of one processed event, as it is read from the journal. The event's dead letters, which describe what
-/// could not be processed, are not in it.
+/// Outcome of one processed event without its dead letters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PlainEnd {
     pub(super) position: u64,
@@ -116,6 +115,7 @@ pub(super) struct PlainEnd {
     pub(super) items: Items,
 }
 
+/// Encodes the outcomes of an Ingestor's events, with the epoch under which a core reported them.
 pub(super) fn put_commit<'a>(
     out: &mut Vec<u8>,
     ingestor: &IngestorUid,
@@ -135,7 +135,7 @@ pub(super) fn read_commit(payload: &[u8]) -> Option<(&str, Epoch, Vec<PlainEnd>)
     let mut fields = Fields(payload);
     let ingestor = fields.text()?;
     let epoch = Epoch(fields.u64()?);
-    let count = fields.count(9)?;
+    let count = fields.list_len(9)?;
     let mut ends = Vec::with_capacity(count);
     for _ in 0..count {
         let position = fields.u64()?;
@@ -174,7 +174,7 @@ pub(super) fn read_epochs(payload: &[u8]) -> Option<(Holder, Epoch, Vec<u16>)> {
     let mut fields = Fields(payload);
     let holder = Holder(Arc::from(fields.text()?));
     let epoch = Epoch(fields.u64()?);
-    let count = fields.count(2)?;
+    let count = fields.list_len(2)?;
     let mut buckets = Vec::with_capacity(count);
     for _ in 0..count {
         buckets.push(fields.u16()?);
@@ -191,9 +191,10 @@ pub(super) struct IngestorSnapshot<'a> {
     pub(super) ingestor: &'a str,
     pub(super) tally: Tally,
     pub(super) in_force: Option<SpecDigest>,
-    pub(super) forgotten: bool,
+    pub(super) is_deleted: bool,
 }
 
+/// Encodes an Ingestor's counters, then a byte of flags (1: deleted, 2: has a spec), then the spec's digest.
 pub(super) fn put_snapshot(out: &mut Vec<u8>, snapshot: &IngestorSnapshot<'_>) {
     put_bytes(out, snapshot.ingestor.as_bytes());
     let tally = &snapshot.tally;
@@ -219,12 +220,13 @@ pub(super) fn put_snapshot(out: &mut Vec<u8>, snapshot: &IngestorSnapshot<'_>) {
             .map_or(i64::MIN, |at| at.0)
             .to_le_bytes(),
     );
-    out.push(u8::from(snapshot.forgotten) | if snapshot.in_force.is_some() { 2 } else { 0 });
+    out.push(u8::from(snapshot.is_deleted) | if snapshot.in_force.is_some() { 2 } else { 0 });
     if let Some(digest) = snapshot.in_force {
         out.extend_from_slice(&digest.0);
     }
 }
 
+/// Decodes what [`put_snapshot`] has encoded.
 pub(super) fn read_snapshot(payload: &[u8]) -> Option<IngestorSnapshot<'_>> {
     let mut fields = Fields(payload);
     let ingestor = fields.text()?;
@@ -259,7 +261,7 @@ pub(super) fn read_snapshot(payload: &[u8]) -> Option<IngestorSnapshot<'_>> {
         ingestor,
         tally,
         in_force,
-        forgotten: flags & 1 != 0,
+        is_deleted: flags & 1 != 0,
     })
 }
 

@@ -24,17 +24,15 @@ use base::{IngestorUid, Millis};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Trim {
     segment: SegmentId,
-    at: Option<(u64, u64)>,
+    progress: Option<(u64, u64)>,
     /// True if the whole segment was read and its entries that are still needed were written again.
-    read: bool,
+    is_read: bool,
 }
 
-/// Maximum number of bytes of old entries that one group commit writes again to free disk space, so that its
-/// callers don't wait long.
+/// Maximum number of bytes of old entries that one group commit copies, so that its callers don't wait long.
 const CARRY_MAX: usize = 1024 * 1024;
 
-/// Minimum number of bytes of old segments that are read in one attempt to free disk space, so that space is freed
-/// even if little is written.
+/// Minimum number of bytes of old segments that one attempt reads, so that space is freed even if little is written.
 const READ_MIN: u64 = 256 * 1024;
 
 impl Engine {
@@ -46,38 +44,31 @@ impl Engine {
     /// byte that was appended or freed. If a share p of the log is dead, reading 1/p bytes
     /// makes room for one.
     fn trim_budget(&self, io: &Io) -> Option<u64> {
-        let active = io.active.as_ref().filter(|_| io.trim_failed.is_none())?;
+        let active = io.active.as_ref().filter(|_| io.trim_failed_at.is_none())?;
         let state = self.state();
         let live = state.live_bytes();
-        let sealed: u64 = state
-            .index
-            .segments
-            .iter()
-            .filter(|(id, _)| **id != active.id)
-            .map(|(_, segment)| segment.bytes)
-            .sum();
+        let active_bytes = state.index.segment(active.id).bytes;
+        let closed = state.disk_bytes() - active_bytes;
         drop(state);
         // Near the total size, only what the total leaves may be dead.
-        let bound = (2 * live)
-            .min(
-                self.options
-                    .total_bytes
-                    .saturating_sub(2 * self.options.segment_bytes),
-            )
-            .max(live);
-        let begin = live + (bound - live) / 2;
-        if sealed <= begin {
+        let options = &self.options;
+        let usable = options
+            .total_bytes
+            .saturating_sub(2 * options.segment_bytes);
+        let bound = (2 * live).min(usable).max(live);
+        let threshold = live + (bound - live) / 2;
+        if closed <= threshold {
             return None;
         }
-        let over = (sealed - begin).saturating_mul(16) / (bound - begin).max(1);
+        let urgency = (closed - threshold).saturating_mul(16) / (bound - threshold).max(1);
         let room = (self.options.segment_bytes / 4 * 3)
-            .saturating_sub(active.used)
+            .saturating_sub(active.len)
             .max(self.options.segment_bytes / 64);
         // How much to read per appended byte, so that the excess is gone before three quarters of
         // this segment are full.
-        let excess = sealed.saturating_sub(bound).saturating_mul(4) / room;
-        let factor = over.clamp(1, 16).max(excess).min(1024);
-        Some(io.churn.saturating_mul(factor).max(READ_MIN))
+        let excess = closed.saturating_sub(bound).saturating_mul(4) / room;
+        let factor = urgency.clamp(1, 16).max(excess).min(1024);
+        Some(io.churn_bytes.saturating_mul(factor).max(READ_MIN))
     }
 
     pub(super) fn wants_trim(&self, io: &Io) -> bool {
@@ -88,16 +79,16 @@ impl Engine {
     /// be written again before new ones.
     pub(super) fn trim(&self, io: &mut Io, now: Millis) -> Staged {
         let live = self.state().index.live_bytes;
-        io.churn += io.live_before.saturating_sub(live);
-        io.live_before = live;
-        if io.trim_failed.is_none() {
+        io.churn_bytes += io.last_live_bytes.saturating_sub(live);
+        io.last_live_bytes = live;
+        if io.trim_failed_at.is_none() {
             self.remove_trimmed_segment(io, now);
             self.remove_dead_segments(io, now);
         }
         let budget = self
             .trim_budget(io)
             .or_else(|| self.budget_when_disk_full(io));
-        io.churn = 0;
+        io.churn_bytes = 0;
         let Some(mut budget) = budget else {
             return Staged::default();
         };
@@ -108,25 +99,23 @@ impl Engine {
             };
             let trim = io.trim.filter(|trim| trim.segment == id).unwrap_or(Trim {
                 segment: id,
-                at: None,
-                read: false,
+                progress: None,
+                is_read: false,
             });
-            if trim.read {
-                // The last entries of this segment are written in this round, so it is
-                // removed in the next one.
+            if trim.is_read {
+                // The last entries of this segment are written in this round, so it is removed in the next one.
                 break;
             }
             match self.copy_live_entries(trim, &mut carried.control, budget) {
-                Ok((next, read)) => {
+                Ok((next, bytes_read)) => {
                     io.trim = Some(next);
-                    budget = budget.saturating_sub(read.max(1));
+                    budget = budget.saturating_sub(bytes_read.max(1));
                 }
                 Err(error) => {
-                    // The segment stays. When it is read again, what was carried before is
-                    // recognised by its new place.
+                    // The segment stays. When it is read again, what was carried is recognised by its new place.
                     warn!(%error, segment = id, "reading a segment to trim it failed");
                     io.trim = None;
-                    io.trim_failed = Some(now);
+                    io.trim_failed_at = Some(now);
                     break;
                 }
             }
@@ -134,15 +123,12 @@ impl Engine {
         carried
     }
 
-    /// Removes the oldest segments as long as no entry in them is needed, even if the journal has enough disk
-    /// space.
+    /// Removes the oldest segments as long as no entry in them is needed, even if there is enough disk space.
     fn remove_dead_segments(&self, io: &mut Io, now: Millis) {
         while let Some((id, true)) = self.oldest_closed_segment(io)
             && self.remove_segment(io, id, now)
         {
-            if io.trim.is_some_and(|trim| trim.segment == id) {
-                io.trim = None;
-            }
+            io.trim = io.trim.filter(|trim| trim.segment != id);
         }
     }
 
@@ -150,7 +136,7 @@ impl Engine {
     /// segment. Their needed entries are copied, so that the files can be removed. `None`: the disk has room, or
     /// nothing can be freed now.
     fn budget_when_disk_full(&self, io: &Io) -> Option<u64> {
-        io.active.as_ref().filter(|_| io.trim_failed.is_none())?;
+        io.active.as_ref().filter(|_| io.trim_failed_at.is_none())?;
         let refusal = self.state().refusal.clone();
         (refusal == Some(CommitFailure::NoSpace)).then_some(self.options.segment_bytes)
     }
@@ -159,27 +145,20 @@ impl Engine {
     fn oldest_closed_segment(&self, io: &Io) -> Option<(SegmentId, bool)> {
         let state = self.state();
         let (id, segment) = state.index.segments.first_key_value()?;
-        (*id != io.newest()?).then_some((*id, segment.live == 0))
+        (*id != io.newest_segment()?).then_some((*id, segment.live_entries == 0))
     }
 
     /// Removes the segment that was read completely, once its entries that are still needed are durable elsewhere.
     fn remove_trimmed_segment(&self, io: &mut Io, now: Millis) {
-        let Some(trim) = io.trim.filter(|trim| trim.read) else {
+        let Some(trim) = io.trim.filter(|trim| trim.is_read) else {
             return;
         };
-        let lost = {
-            let mut state = self.state();
-            let live = state
-                .index
-                .segments
-                .get(&trim.segment)
-                .map_or(0, |segment| segment.live);
-            if live == 0 {
-                0
-            } else {
-                state.index.lose_segment(trim.segment)
-            }
+        let mut state = self.state();
+        let lost = match state.index.segment(trim.segment).live_entries {
+            0 => 0,
+            _ => state.index.lose_segment(trim.segment),
         };
+        drop(state);
         if lost > 0 {
             warn!(
                 segment = trim.segment,
@@ -195,49 +174,24 @@ impl Engine {
         }
     }
 
-    /// Writes those decision specs again whose entries in `segment`, an old journal file, were lost; their texts
-    /// are still in memory. Returns true if there are any. The file then stays until they are durable in a newer
-    /// one.
+    /// Writes those decision specs again whose entries in `segment` were lost; their texts are still in memory.
+    /// Returns true if there are any. The segment then stays until they are durable in a newer one.
     fn restore_specs(&self, segment: SegmentId) -> bool {
-        let mut guard = self.state();
-        let state = &mut *guard;
-        let lost: Vec<_> = state
-            .index
-            .specs
-            .iter()
-            .flatten()
-            .filter(|spec| spec.location.segment == segment)
-            .map(|spec| {
-                (
-                    spec.digest,
-                    spec.location,
-                    spec.ingestor,
-                    Arc::clone(&spec.text),
-                )
-            })
-            .collect();
-        let any = !lost.is_empty();
-        for (digest, from, ingestor, text) in lost {
-            let uid = state
-                .index
-                .ingestor(ingestor)
-                .map(|ingestor| ingestor.uid.clone());
+        let State { index, staged, .. } = &mut *self.state();
+        let mut has_lost_specs = false;
+        let specs = index.specs.iter().flatten();
+        for spec in specs.filter(|spec| spec.location.segment == segment) {
+            let ingestor = index.ingestor(spec.ingestor);
+            let uid = ingestor.map_or_else(|| IngestorUid("".into()), |known| known.uid.clone());
             let mut payload = Vec::new();
-            entry::put_spec(
-                &mut payload,
-                &uid.unwrap_or_else(|| IngestorUid("".into())),
-                &text,
-            );
-            let effect = Effect::Moved {
-                from,
-                kind: Moved::Spec { digest },
-            };
-            state
-                .staged
-                .control
-                .push(self, Kind::Spec, 0, &payload, effect);
+            entry::put_spec(&mut payload, &uid, &spec.text);
+            let (from, digest) = (spec.location, spec.digest);
+            let kind = Moved::Spec { digest };
+            let effect = Effect::Moved { from, kind };
+            staged.control.push(self, Kind::Spec, 0, &payload, effect);
+            has_lost_specs = true;
         }
-        any
+        has_lost_specs
     }
 
     /// Reads at most `budget` more bytes of an old segment, and writes the entries again that are still needed.
@@ -247,25 +201,20 @@ impl Engine {
         out: &mut StagedBatch,
         budget: u64,
     ) -> io::Result<(Trim, u64)> {
-        let (file, end) = {
-            let state = self.state();
-            let file = state.files.get(&trim.segment).map(Arc::clone);
-            (
-                file,
-                state
-                    .index
-                    .segments
-                    .get(&trim.segment)
-                    .map_or(0, |segment| segment.bytes),
-            )
+        let state = self.state();
+        let file = state.files.get(&trim.segment).map(Arc::clone);
+        let end = state.index.segment(trim.segment).bytes;
+        drop(state);
+        let done = Trim {
+            is_read: true,
+            ..trim
         };
-        let done = Trim { read: true, ..trim };
         let Some(file) = file else {
             return Ok((done, 0));
         };
         let mut scanner = Scanner::new(file.as_ref(), self.seed, trim.segment, end, end);
-        if let Some(at) = trim.at {
-            scanner = scanner.resume(at);
+        if let Some(progress) = trim.progress {
+            scanner = scanner.resume(progress);
         }
         let from = scanner.progress().0;
         loop {
@@ -288,16 +237,11 @@ impl Engine {
                     return Ok((done, scanner.progress().0.saturating_sub(from)));
                 }
             }
-            let at = scanner.progress();
-            let read = at.0.saturating_sub(from);
-            if read >= budget || out.bytes.len() >= CARRY_MAX {
-                return Ok((
-                    Trim {
-                        at: Some(at),
-                        ..trim
-                    },
-                    read,
-                ));
+            let progress = scanner.progress();
+            let bytes_read = progress.0.saturating_sub(from);
+            if bytes_read >= budget || out.bytes.len() >= CARRY_MAX {
+                let progress = Some(progress);
+                return Ok((Trim { progress, ..trim }, bytes_read));
             }
         }
     }
@@ -321,7 +265,7 @@ impl State {
         payload: &'a [u8],
     ) -> Option<Carried<'a>> {
         let position = header.position;
-        let whole = |kind, position, moved| Carried {
+        let verbatim = |kind, position, moved| Carried {
             kind,
             position,
             payload: Cow::Borrowed(payload),
@@ -330,27 +274,24 @@ impl State {
         match header.kind {
             Kind::Event | Kind::CarriedEvent => self.carried_event(position, location, payload),
             Kind::Key => {
-                let live = self.key_lives_at(position, location);
-                live.then(|| whole(Kind::Key, position, Moved::Key { position }))
+                let is_live = self.is_key_live_at(position, location);
+                is_live.then(|| verbatim(Kind::Key, position, Moved::Key { position }))
             }
             Kind::Letter => self.carried_letter(position, location, payload),
             Kind::Spec => {
                 let (_, text) = entry::read_spec(payload)?;
                 let digest = base::SpecDigest::of(text);
-                let live = self.index.spec(&digest)?.location == location;
-                // Position 0 says that this entry doesn't put the spec in force: another may be in
-                // force by now.
-                live.then(|| whole(Kind::Spec, 0, Moved::Spec { digest }))
+                let is_live = self.index.spec(&digest)?.location == location;
+                // Position 0 says that this entry doesn't put the spec in force: another may be in force by now.
+                is_live.then(|| verbatim(Kind::Spec, 0, Moved::Spec { digest }))
             }
-            // These are never carried: the snapshot at the head of every later segment holds what they
-            // say.
+            // These are never carried: the snapshot at the head of every later segment holds what they say.
             Kind::Commit | Kind::Epochs | Kind::Tally | Kind::Forget => None,
         }
     }
 
-    /// Returns what must be copied of an event before its old journal file is removed. That is the whole event
-    /// until a core has processed it, and then only its idempotency key, as long as that is remembered. `None`:
-    /// nothing.
+    /// Returns what must be copied of an event before its segment is removed: the whole event until a core has
+    /// processed it, and then only its idempotency key, as long as that is remembered. `None`: nothing.
     fn carried_event<'a>(
         &self,
         position: u64,
@@ -360,8 +301,8 @@ impl State {
         let head = entry::read_event_head(payload)?;
         let uid = IngestorUid(head.ingestor.into());
         let ingestor = self.index.number_of(&uid)?;
-        let slot = self.index.ingestor(ingestor)?.queue.get(position).copied();
-        if slot.is_some_and(|slot| slot.location() == location) {
+        let slot = self.index.queued(ingestor, position);
+        if slot.is_some_and(|slot| slot.location == location) {
             return Some(Carried {
                 kind: Kind::CarriedEvent,
                 position,
@@ -369,17 +310,17 @@ impl State {
                 moved: Moved::Record { ingestor, position },
             });
         }
-        if !self.key_lives_at(position, location) {
+        if !self.is_key_live_at(position, location) {
             return None;
         }
-        let (hash, window) = head.key?;
+        let (hash, window_ms) = head.key?;
         let key = CompactKey {
             ingestor: head.ingestor,
             hash,
             payload: head.payload,
             spec: head.spec,
             accepted_at: head.accepted_at,
-            window,
+            window_ms,
             end: self.index.keys.end_of(position),
             named: head.named,
             event_id: head.event_id,
@@ -406,13 +347,9 @@ impl State {
         if letters.location != location {
             return None;
         }
-        let is_replayed = |index| {
-            let mut items = letters.items.iter();
-            items.any(|(item, replayed)| *item == index && *replayed)
-        };
         let entry = entry::read_letter(payload)?;
         let marked = entry.letters.into_iter().map(|(letter, _)| {
-            let replayed = is_replayed(letter.index);
+            let replayed = letters.items.contains(&(letter.index, true));
             (letter, replayed)
         });
         let carried = LetterEntry {
@@ -420,20 +357,18 @@ impl State {
             letters: marked.collect(),
             ..entry
         };
-        let mut again = Vec::with_capacity(payload.len());
-        entry::put_letter(&mut again, &carried);
+        let mut encoded = Vec::with_capacity(payload.len());
+        entry::put_letter(&mut encoded, &carried);
         Some(Carried {
             kind: Kind::Letter,
             position,
-            payload: Cow::Owned(again),
+            payload: Cow::Owned(encoded),
             moved: Moved::Letter { position },
         })
     }
 
-    fn key_lives_at(&self, position: u64, location: EntryLocation) -> bool {
-        self.index
-            .keys
-            .by_position(position)
-            .is_some_and(|key| key.is_ended() && key.location() == location)
+    fn is_key_live_at(&self, position: u64, location: EntryLocation) -> bool {
+        let key = self.index.keys.by_position(position);
+        key.is_some_and(|key| key.is_ended() && key.location == location)
     }
 }

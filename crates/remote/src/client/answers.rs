@@ -5,7 +5,7 @@ use std::{collections::HashMap, mem};
 use tokio::sync::oneshot;
 
 use crate::{
-    BODY,
+    MAX_BODY,
     codec::{self, Malformed},
     pb::{self, tell::What as GatewayMessage},
 };
@@ -26,20 +26,18 @@ pub(super) enum Answer {
 
 pub(super) type Reply = oneshot::Sender<Result<Answer, SubscriptionError>>;
 
-/// Request of a core for events, whose answer arrives in several messages: the limits of the request, and the
-/// events that have arrived so far.
+/// A fetch whose answer arrives in several messages: its limits, and the events that have arrived so far.
 #[derive(Debug)]
 pub(super) struct PartialFetch {
     log: LogId,
     ingestor: IngestorUid,
-    records: usize,
-    bytes: usize,
-    gathered: Vec<Record>,
-    /// Number of bytes of event bodies that have arrived so far.
-    size: usize,
-    /// Number of bytes of the last event's body that have not arrived yet; `parts` has the others.
-    missing: usize,
-    parts: Vec<u8>,
+    max_records: usize,
+    max_bytes: usize,
+    received: Vec<Record>,
+    received_bytes: usize,
+    /// Number of bytes of the last event's body that have not arrived yet; `partial_body` has the others.
+    missing_bytes: usize,
+    partial_body: Vec<u8>,
 }
 
 impl PartialFetch {
@@ -47,50 +45,55 @@ impl PartialFetch {
         Self {
             log,
             ingestor,
-            records: usize::try_from(limit.records.get()).unwrap_or(usize::MAX),
-            bytes: limit.bytes,
-            gathered: Vec::new(),
-            size: 0,
-            missing: 0,
-            parts: Vec::new(),
+            max_records: usize::try_from(limit.records.get()).unwrap_or(usize::MAX),
+            max_bytes: limit.bytes,
+            received: Vec::new(),
+            received_bytes: 0,
+            missing_bytes: 0,
+            partial_body: Vec::new(),
         }
     }
 
+    /// Adds the events of one message. Refuses them if they exceed the fetch's limits or are out of order.
     fn add_records(&mut self, records: Vec<pb::Record>) -> Result<(), Malformed> {
         for record in records {
             // Only the record that passes the limit may lie beyond it.
-            if self.gathered.len() >= self.records || self.size > self.bytes {
+            if self.received.len() >= self.max_records || self.received_bytes > self.max_bytes {
                 return Err(Malformed("more records than were asked for"));
             }
-            if self.missing > 0 {
+            if self.missing_bytes > 0 {
                 return Err(Malformed("a record within the body of another"));
             }
             let (record, missing) = codec::record(self.log, &self.ingestor, record)?;
-            let last = self.gathered.last().map(|last| last.id.position);
+            let last = self.received.last().map(|last| last.id.position);
             if last.is_some_and(|last| last >= record.id.position) {
                 return Err(Malformed("records out of order"));
             }
-            self.size = self.size.saturating_add(record.event.body.len());
-            self.missing = missing;
-            self.gathered.push(record);
+            self.received_bytes = self.received_bytes.saturating_add(record.event.body.len());
+            self.missing_bytes = missing;
+            self.received.push(record);
         }
         Ok(())
     }
 
+    /// Adds a further part to the body of the event that came last.
     fn add_body_part(&mut self, body: &[u8]) -> Result<(), Malformed> {
-        let Some(last) = self.gathered.last_mut() else {
+        let Some(last) = self.received.last_mut() else {
             return Err(Malformed("a part of no body"));
         };
-        let missing = self.missing.checked_sub(body.len());
-        self.missing = missing.ok_or(Malformed("a body is longer than it says"))?;
-        self.size = self.size.saturating_add(body.len());
-        if self.parts.is_empty() {
-            self.parts.extend_from_slice(&last.event.body);
+        let missing = self.missing_bytes.checked_sub(body.len());
+        self.missing_bytes = missing.ok_or(Malformed("a body is longer than it says"))?;
+        self.received_bytes = self.received_bytes.saturating_add(body.len());
+        if self.partial_body.is_empty() {
+            self.partial_body.extend_from_slice(&last.event.body);
         }
-        self.parts.extend_from_slice(body);
-        debug_assert!(self.parts.len() <= BODY, "checked where the record begins");
-        if self.missing == 0 {
-            last.event.body = mem::take(&mut self.parts).into();
+        self.partial_body.extend_from_slice(body);
+        debug_assert!(
+            self.partial_body.len() <= MAX_BODY,
+            "checked where the record begins"
+        );
+        if self.missing_bytes == 0 {
+            last.event.body = mem::take(&mut self.partial_body).into();
         }
         Ok(())
     }
@@ -99,60 +102,60 @@ impl PartialFetch {
 #[derive(Debug)]
 struct PendingCall {
     reply: Reply,
-    fetching: Option<PartialFetch>,
+    fetch: Option<PartialFetch>,
 }
 
 /// All requests of a core to a gateway that wait for an answer.
 #[derive(Debug, Default)]
 pub(super) struct PendingCalls {
-    waiting: HashMap<u64, PendingCall>,
-    next: u64,
+    by_number: HashMap<u64, PendingCall>,
+    next_number: u64,
 }
 
 impl PendingCalls {
-    /// Adds a request to those that wait for an answer from the gateway, and returns its number. The answer will
-    /// have the same number.
-    pub(super) fn register(&mut self, reply: Reply, fetching: Option<PartialFetch>) -> u64 {
-        let call = self.next;
-        self.next += 1;
-        self.waiting.insert(call, PendingCall { reply, fetching });
+    /// Adds a request to those that wait for the gateway, and returns the number that its answer will have.
+    pub(super) fn register(&mut self, reply: Reply, fetch: Option<PartialFetch>) -> u64 {
+        let call = self.next_number;
+        self.next_number += 1;
+        self.by_number.insert(call, PendingCall { reply, fetch });
         call
     }
 
     pub(super) fn is_pending(&self, call: u64) -> bool {
-        self.waiting.contains_key(&call)
+        self.by_number.contains_key(&call)
     }
 
     /// Removes a request to the gateway, because its caller no longer waits for the answer.
     pub(super) fn forget(&mut self, call: u64) {
-        self.waiting.remove(&call);
+        self.by_number.remove(&call);
     }
 
     /// Ends all requests that wait for an answer from the gateway with this error.
     pub(super) fn fail_all(&mut self, error: &SubscriptionError) {
-        for (_, waiting) in self.waiting.drain() {
+        for (_, pending) in self.by_number.drain() {
             // The caller may have stopped waiting.
-            drop(waiting.reply.send(Err(error.clone())));
+            drop(pending.reply.send(Err(error.clone())));
         }
     }
 
     pub(super) fn complete(&mut self, call: u64, answer: Result<Answer, SubscriptionError>) {
         // The caller may have stopped waiting.
-        if let Some(waiting) = self.waiting.remove(&call) {
-            drop(waiting.reply.send(answer));
+        if let Some(pending) = self.by_number.remove(&call) {
+            drop(pending.reply.send(answer));
         }
     }
 
     fn partial_fetch(&mut self, call: u64) -> Option<&mut PartialFetch> {
-        self.waiting.get_mut(&call)?.fetching.as_mut()
+        self.by_number.get_mut(&call)?.fetch.as_mut()
     }
 
+    /// Passes the received events to the caller. `end` says whether the Ingestor's queue has no more.
     fn complete_fetch(&mut self, call: u64, end: bool) -> Result<(), Malformed> {
-        if let Some(fetching) = self.partial_fetch(call) {
-            if fetching.missing > 0 {
+        if let Some(fetch) = self.partial_fetch(call) {
+            if fetch.missing_bytes > 0 {
                 return Err(Malformed("a body ends early"));
             }
-            let records = mem::take(&mut fetching.gathered);
+            let records = mem::take(&mut fetch.received);
             self.complete(call, Ok(Answer::Fetched(Fetched { records, end })));
         }
         Ok(())
@@ -162,16 +165,16 @@ impl PendingCalls {
     pub(super) fn handle(&mut self, message: GatewayMessage) -> Result<(), Malformed> {
         match message {
             GatewayMessage::Records(records) => {
-                if let Some(fetching) = self.partial_fetch(records.call) {
-                    fetching.add_records(records.records)?;
+                if let Some(fetch) = self.partial_fetch(records.call) {
+                    fetch.add_records(records.records)?;
                 }
                 if records.last {
                     self.complete_fetch(records.call, records.end)?;
                 }
             }
             GatewayMessage::Part(part) => {
-                if let Some(fetching) = self.partial_fetch(part.call) {
-                    fetching.add_body_part(&part.body)?;
+                if let Some(fetch) = self.partial_fetch(part.call) {
+                    fetch.add_body_part(&part.body)?;
                 }
                 if part.last {
                     self.complete_fetch(part.call, part.end)?;
@@ -192,9 +195,7 @@ impl PendingCalls {
             GatewayMessage::Opened(_)
             | GatewayMessage::Ready(_)
             | GatewayMessage::Lost(_)
-            | GatewayMessage::Claimed(_) => {
-                return Err(Malformed("it is told out of place"));
-            }
+            | GatewayMessage::Claimed(_) => return Err(Malformed("it is told out of place")),
         }
         Ok(())
     }
@@ -209,9 +210,8 @@ mod tests {
     use prost::Message as _;
 
     use super::*;
-    use crate::{ANSWER, PIECE, codec::arbitrary, split};
+    use crate::{ANSWER, PIECE_BYTES, codec::arbitrary, split};
     use base::{Event, Position, RecordId};
-    use journal::SubscriptionError;
 
     const LOG: LogId = LogId(7);
 
@@ -222,18 +222,15 @@ mod tests {
         }
     }
 
-    fn fetching(
-        limit: FetchLimit,
-    ) -> (
-        PendingCalls,
-        u64,
-        oneshot::Receiver<Result<Answer, SubscriptionError>>,
-    ) {
+    type Receiver = oneshot::Receiver<Result<Answer, SubscriptionError>>;
+
+    /// Returns pending calls with one fetch, whose number is 0, and the receiver of its answer.
+    fn fetching(limit: FetchLimit) -> (PendingCalls, Receiver) {
         let mut answers = PendingCalls::default();
         let (reply, answer) = oneshot::channel();
         let expected = PartialFetch::new(LOG, IngestorUid("uid".into()), limit);
-        let call = answers.register(reply, Some(expected));
-        (answers, call, answer)
+        assert_eq!(answers.register(reply, Some(expected)), 0);
+        (answers, answer)
     }
 
     fn records(events: Vec<Event>) -> Vec<Record> {
@@ -264,19 +261,19 @@ mod tests {
         /// into messages.
         #[test]
         fn split_fetch_is_reassembled(
-            events in vec((arbitrary(), 0..4_usize, 0..PIECE), 0..12),
+            events in vec((arbitrary(), 0..4_usize, 0..PIECE_BYTES), 0..12),
             end: bool,
         ) {
             let grown = events.into_iter().map(|(mut event, pieces, more)| {
                 if pieces > 0 {
-                    event.body = Bytes::from(vec![b'x'; pieces * PIECE + more - PIECE]);
+                    event.body = Bytes::from(vec![b'x'; pieces * PIECE_BYTES + more - PIECE_BYTES]);
                 }
                 event
             });
             let all = records(grown.collect());
             let all = Fetched { records: all, end };
-            let (mut answers, call, mut answer) = fetching(limit(all.records.len(), usize::MAX));
-            for piece in split::split_records(call, all.clone()) {
+            let (mut answers, mut answer) = fetching(limit(all.records.len(), usize::MAX));
+            for piece in split::split_records(0, all.clone()) {
                 prop_assert!(answer.try_recv().is_err(), "only the last piece answers");
                 answers.handle(round_trip(piece)).unwrap();
             }
@@ -289,13 +286,12 @@ mod tests {
         /// If random bytes arrive instead of an answer, they are refused or ignored, and nothing panics.
         #[test]
         fn garbage_does_not_panic(bytes in vec(any::<u8>(), 0..200), cut in 0..64_usize) {
-            let (mut answers, call, _answer) = fetching(limit(3, 1_000));
+            let (mut answers, _answer) = fetching(limit(3, 1_000));
             if let Ok(pb::Tell { what: Some(what) }) = pb::Tell::decode(bytes.as_slice()) {
                 ignore(answers.handle(what));
             }
             let record = pb::Record { spec: bytes.into(), ..Default::default() };
-            let one = GatewayMessage::Records(pb::Records { call, records: vec![record], last: false, end: false });
-            let mut spoilt = pb::Tell { what: Some(one) }.encode_to_vec();
+            let mut spoilt = pb::Tell { what: Some(batch(0, vec![record], false)) }.encode_to_vec();
             if let Some(byte) = spoilt.get_mut(cut) {
                 *byte ^= 0xff;
             }
@@ -325,71 +321,41 @@ mod tests {
         })
     }
 
-    fn part(call: u64, body: &'static [u8]) -> GatewayMessage {
-        let body = body.into();
+    fn part(body: &'static [u8]) -> GatewayMessage {
         GatewayMessage::Part(pb::Part {
-            call,
-            body,
-            last: false,
-            end: false,
+            body: body.into(),
+            ..Default::default()
         })
     }
 
     #[test]
     fn answer_beyond_limits_is_refused() {
-        let whole = |n| head(n, b"1234567890", 10);
-        let refused = |message: Vec<GatewayMessage>, limit| {
-            let (mut answers, _, _answer) = fetching(limit);
-            let results: Vec<_> = message
-                .into_iter()
-                .map(|message| answers.handle(message))
-                .collect();
-            results.last().unwrap().is_err()
+        let is_refused = |limit, messages: &[GatewayMessage]| {
+            let (mut answers, _answer) = fetching(limit);
+            let (last, earlier) = messages.split_last().unwrap();
+            for message in earlier {
+                answers.handle(message.clone()).unwrap();
+            }
+            answers.handle(last.clone()).is_err()
         };
-        let (two, bytes) = (limit(2, 1_000), limit(10, 15));
-        assert!(!refused(
-            vec![batch(0, vec![whole(1), whole(2)], false)],
-            two
-        ));
-        assert!(refused(
-            vec![batch(0, vec![whole(1), whole(2), whole(3)], false)],
-            two
-        ));
-        assert!(!refused(
-            vec![batch(0, vec![whole(1), whole(2)], false)],
-            bytes
-        ));
-        assert!(refused(
-            vec![batch(0, vec![whole(1), whole(2), whole(3)], false)],
-            bytes
-        ));
-        assert!(
-            refused(vec![batch(0, vec![whole(2), whole(1)], false)], two),
-            "order"
-        );
-        assert!(
-            refused(vec![batch(0, vec![whole(2), whole(2)], false)], two),
-            "twice"
-        );
+        let whole = |position: &u64| head(*position, b"1234567890", 10);
+        let events = |positions: &[u64]| batch(0, positions.iter().map(whole).collect(), false);
+        let (two, few_bytes) = (limit(2, 1_000), limit(10, 15));
+        for limit in [two, few_bytes] {
+            assert!(!is_refused(limit, &[events(&[1, 2])]));
+            assert!(is_refused(limit, &[events(&[1, 2, 3])]));
+        }
+        assert!(is_refused(two, &[events(&[2, 1])]), "order");
+        assert!(is_refused(two, &[events(&[2, 2])]), "twice");
         let begun = || batch(0, vec![head(1, b"123", 5)], false);
-        assert!(
-            refused(vec![begun(), batch(0, vec![whole(2)], false)], two),
-            "within a body"
-        );
-        assert!(refused(vec![begun(), part(0, b"456")], two), "too long");
-        assert!(
-            refused(vec![begun(), batch(0, vec![], true)], two),
-            "too short"
-        );
-        assert!(!refused(vec![begun(), part(0, b"45")], two));
-        assert!(refused(vec![part(0, b"45")], two), "of no record");
-        assert!(refused(
-            vec![batch(0, vec![head(1, b"", (32 << 20) + 1)], false)],
-            two
-        ));
-        assert!(
-            !refused(vec![batch(9, vec![whole(1); 50], true)], two),
-            "nobody's call"
-        );
+        assert!(is_refused(two, &[begun(), events(&[2])]), "within a body");
+        assert!(is_refused(two, &[begun(), part(b"456")]), "too long");
+        assert!(is_refused(two, &[begun(), batch(0, vec![], true)]), "short");
+        assert!(!is_refused(two, &[begun(), part(b"45")]));
+        assert!(is_refused(two, &[part(b"45")]), "of no record");
+        let oversized = batch(0, vec![head(1, b"", (32 << 20) + 1)], false);
+        assert!(is_refused(two, &[oversized]));
+        let of_unknown_call = batch(9, vec![whole(&1); 50], true);
+        assert!(!is_refused(two, &[of_unknown_call]));
     }
 }

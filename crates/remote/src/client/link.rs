@@ -17,10 +17,10 @@ use self::state::State;
 use super::{
     Backoff, CALL_TIMEOUT, Shared, malformed,
     queue::{EndOnDrop, Queue},
-    stopped, stream_ended, unreachable,
+    stopped_error, stream_ended, unreachable,
 };
 use crate::{
-    CALLS, FETCHES,
+    MAX_CALLS, MAX_FETCHES,
     codec::{self, Malformed},
     pb::{self, ask::What as CoreMessage, tell::What as GatewayMessage},
 };
@@ -31,14 +31,13 @@ use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, Subscription, Subscript
 /// many Ingestors, so the connection to one that reports more is closed.
 const MAX_DIRTY: usize = 100_000;
 
-/// Subscription by which a core gets the events of its buckets from a gateway's journal. Dropping it ends the
-/// connection.
+/// A core's subscription to the journal of a gateway. Dropping it ends the connection.
 #[derive(Debug)]
 pub(super) struct RemoteSubscription {
     inner: Arc<Inner>,
-    _ended: DropGuard,
+    _stop_guard: DropGuard,
     /// Keeps the connection to the gateway open as long as this subscription exists.
-    _source: Arc<DropGuard>,
+    _client_guard: Arc<DropGuard>,
 }
 
 #[derive(Debug)]
@@ -47,21 +46,21 @@ struct Inner {
     holder: Holder,
     state: Mutex<State>,
     news: Notify,
-    fetches: Semaphore,
-    calls: Semaphore,
+    fetch_permits: Semaphore,
+    call_permits: Semaphore,
     /// Notified when the gateway has not answered a request in time. The connection is then replaced by a new one.
     timed_out: Notify,
     stop: CancellationToken,
 }
 
 /// Result of the first attempt to connect to the gateway; `None` while the attempt lasts.
-type Opening = Option<Result<(), SubscriptionError>>;
+type FirstAttempt = Option<Result<(), SubscriptionError>>;
 
 impl RemoteSubscription {
     /// Opens a subscription to the gateway's journal, and waits for the first attempt to connect.
     pub(super) async fn open(
         shared: Arc<Shared>,
-        source: Arc<DropGuard>,
+        client_guard: Arc<DropGuard>,
         holder: Holder,
     ) -> Result<Arc<Self>, SubscriptionError> {
         let stop = shared.stop.child_token();
@@ -69,55 +68,51 @@ impl RemoteSubscription {
             holder,
             state: Mutex::default(),
             news: Notify::new(),
-            fetches: Semaphore::new(FETCHES),
-            calls: Semaphore::new(CALLS - FETCHES),
+            fetch_permits: Semaphore::new(MAX_FETCHES),
+            call_permits: Semaphore::new(MAX_CALLS - MAX_FETCHES),
             timed_out: Notify::new(),
             stop: stop.clone(),
             shared,
         });
-        let link = Arc::new(Self {
+        let subscription = Arc::new(Self {
             inner: Arc::clone(&inner),
-            _ended: stop.drop_guard(),
-            _source: source,
+            _stop_guard: stop.drop_guard(),
+            _client_guard: client_guard,
         });
-        let (opening, mut opened) = watch::channel(None);
+        let (first_attempt, mut attempt_result) = watch::channel(None);
         let tasks = inner.shared.tasks.clone();
         tasks.spawn("journal link", async move {
-            let stop = inner.stop.clone();
-            stop.run_until_cancelled(inner.keep_connected(&opening))
-                .await;
-            inner.disconnect(&stopped());
+            let connecting = inner.keep_connected(&first_attempt);
+            inner.stop.run_until_cancelled(connecting).await;
+            inner.disconnect(&stopped_error());
         });
-        let first = opened.wait_for(Option::is_some).await;
-        let first = first.map_or_else(
-            |_gone| Err(stopped()),
-            |first| first.clone().unwrap_or(Ok(())),
-        );
-        first.map(|()| link)
+        let result = attempt_result.wait_for(Option::is_some).await;
+        let result = result.map_err(|_gone| stopped_error())?.clone();
+        result.transpose().map(|_| subscription)
     }
 }
 
 impl Inner {
     /// Connects to the gateway and processes its messages. Connects again whenever the connection ends, until the
     /// subscription is dropped.
-    async fn keep_connected(&self, opening: &watch::Sender<Opening>) {
+    async fn keep_connected(&self, first_attempt: &watch::Sender<FirstAttempt>) {
         let mut backoff = Backoff::default();
         while !self.stop.is_cancelled() {
             let pause = tokio::time::sleep(backoff.next(rand::random()));
             let queue = EndOnDrop(Arc::default());
-            let ended = match self.connect(&queue.0).await {
+            let reason = match self.connect(&queue.0).await {
                 Ok(messages) => {
                     backoff = Backoff::default();
-                    opening.send_if_modified(|first| first.replace(Ok(())).is_none());
+                    first_attempt.send_if_modified(|first| first.replace(Ok(())).is_none());
                     self.receive(messages).await
                 }
                 Err(status) => status,
             };
             drop(queue);
-            let error = unreachable(&ended);
+            let error = unreachable(&reason);
             debug!(log = %self.shared.log, %error, "a subscription's connection ended");
             self.disconnect(&error);
-            opening.send_if_modified(|first| {
+            first_attempt.send_if_modified(|first| {
                 let is_first = first.is_none();
                 first.get_or_insert(Err(error));
                 is_first
@@ -139,10 +134,8 @@ impl Inner {
         queue.try_push(CoreMessage::Open(pb::Open { holder }));
         let connecting = async {
             let mut client = self.shared.client.clone();
-            let mut messages = client
-                .follow(Arc::clone(queue).stream())
-                .await?
-                .into_inner();
+            let response = client.follow(Arc::clone(queue).stream()).await?;
+            let mut messages = response.into_inner();
             let Some(GatewayMessage::Opened(opened)) = next_message(&mut messages).await? else {
                 return Err(malformed(Malformed("a subscription begins with `opened`")));
             };
@@ -158,6 +151,7 @@ impl Inner {
             .map_err(|_elapsed| Status::deadline_exceeded("no answer"))?
     }
 
+    /// Claims the buckets that the core holds on a new connection, and processes messages until the gateway answers.
     async fn claim_again(
         &self,
         queue: &Arc<Queue>,
@@ -168,19 +162,15 @@ impl Inner {
             let mut state = self.state.lock();
             let call = state.pending.register(reply, None);
             state.reclaim = Some((call, Arc::clone(queue)));
-            let held = state.buckets.iter().map(|(bucket, epoch)| pb::Claim {
-                bucket: u32::from(bucket.0),
-                epoch: Some(epoch.0),
-            });
-            pb::ClaimBuckets {
-                call,
-                claims: held.collect(),
-            }
+            let held = state.buckets.iter();
+            let claims = held.map(|(bucket, epoch)| codec::claim_at(*bucket, *epoch));
+            let claims = claims.collect();
+            pb::ClaimBuckets { call, claims }
         };
         queue.try_push(CoreMessage::Claim(message));
         loop {
-            let told = next_message(messages).await?.ok_or_else(stream_ended)?;
-            self.handle(told).map_err(malformed)?;
+            let next = next_message(messages).await?.ok_or_else(stream_ended)?;
+            self.handle(next).map_err(malformed)?;
             match answer.try_recv() {
                 Ok(Ok(_)) => return Ok(()),
                 Ok(Err(error)) => return Err(Status::unavailable(error.to_string())),
@@ -190,6 +180,7 @@ impl Inner {
         }
     }
 
+    /// Processes the gateway's messages until the connection ends or a call times out, and returns why it stopped.
     async fn receive(&self, mut messages: Streaming<pb::Tell>) -> Status {
         loop {
             let next = tokio::select! {
@@ -199,25 +190,26 @@ impl Inner {
                     return Status::deadline_exceeded(why);
                 }
             };
-            let taken = match next {
+            let handled = match next {
                 Ok(Some(message)) => self.handle(message),
                 Ok(None) => return stream_ended(),
                 Err(status) => return status,
             };
-            if let Err(error) = taken {
+            if let Err(error) = handled {
                 return malformed(error);
             }
         }
     }
 
+    /// Processes a message from the gateway: news about events and buckets, or the answer to a call.
     fn handle(&self, message: GatewayMessage) -> Result<(), Malformed> {
         let mut state = self.state.lock();
         match message {
             GatewayMessage::Ready(ready) => {
                 for uid in ready.ingestors {
-                    state.dirty.insert(codec::ingestor(uid)?);
+                    state.dirty_queues.insert(codec::ingestor(uid)?);
                 }
-                if state.dirty.len() > MAX_DIRTY {
+                if state.dirty_queues.len() > MAX_DIRTY {
                     return Err(Malformed("more queues than any gateway has"));
                 }
             }
@@ -240,13 +232,9 @@ impl Inner {
 async fn next_message(
     messages: &mut Streaming<pb::Tell>,
 ) -> Result<Option<GatewayMessage>, Status> {
-    match messages.message().await? {
-        None => Ok(None),
-        Some(tell) => tell
-            .what
-            .map(Some)
-            .ok_or_else(|| malformed(Malformed("nothing is told"))),
-    }
+    let empty = || malformed(Malformed("nothing is told"));
+    let message = messages.message().await?;
+    message.map(|tell| tell.what.ok_or_else(empty)).transpose()
 }
 
 impl Subscription for RemoteSubscription {
@@ -262,19 +250,18 @@ impl Subscription for RemoteSubscription {
         let mut state = self.inner.state.lock();
         for bucket in buckets {
             if let Some(epoch) = state.buckets.remove(bucket) {
-                let own = Fenced {
+                let fenced = Fenced {
                     bucket: *bucket,
                     epoch,
                     holder: self.inner.holder.clone(),
                 };
-                state.owned_by_others.insert(*bucket, own);
+                state.owned_by_others.insert(*bucket, fenced);
             }
         }
-        state
-            .dirty
-            .retain(|uid| !buckets.contains(&Bucket::of(uid)));
-        if let Some(out) = &state.outbox {
-            out.release(buckets);
+        let is_kept = |uid: &IngestorUid| !buckets.contains(&Bucket::of(uid));
+        state.dirty_queues.retain(is_kept);
+        if let Some(outbox) = &state.outbox {
+            outbox.release(buckets);
         }
     }
 

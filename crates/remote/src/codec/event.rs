@@ -7,11 +7,11 @@ use base::{
     RecordId,
 };
 
-use super::{Malformed, array, digest, position};
-use crate::{BODY, pb};
+use super::{Malformed, digest, parse_array, parse_position};
+use crate::{MAX_BODY, pb};
 
 /// Maximum time for which a journal remembers an idempotency key, in milliseconds: a hundred years.
-const WINDOW_MS: u64 = 100 * 366 * 24 * 3_600 * 1_000;
+const MAX_WINDOW_MS: u64 = 100 * 366 * 24 * 3_600 * 1_000;
 
 /// Converts a gateway's message into an event of `ingestor` from the journal `log`. Also returns how many bytes of
 /// the event's body are still to come.
@@ -21,48 +21,42 @@ pub fn record(
     record: pb::Record,
 ) -> Result<(Record, usize), Malformed> {
     let length = usize::try_from(record.body_length).ok();
-    let length = length.filter(|length| *length <= BODY);
+    let length = length.filter(|length| *length <= MAX_BODY);
     let length = length.ok_or(Malformed("a body has at most 32 MiB"))?;
     let missing = length.checked_sub(record.body.len());
     let missing = missing.ok_or(Malformed("a body is longer than it says"))?;
-    let header = |header: pb::Header| (header.name.into(), header.value.into());
     let event = Event {
         ingestor: ingestor.clone(),
         spec: digest(&record.spec)?,
         event_id: record.event_id.into(),
-        key: record.key.map(key).transpose()?,
-        payload: PayloadDigest(array(&record.payload, "a digest has 32 bytes")?),
+        key: record.key.map(parse_key).transpose()?,
+        payload: PayloadDigest(parse_array(&record.payload, "a digest has 32 bytes")?),
         accepted_at: Millis(record.accepted_at),
         origin: match record.replay_of {
             None => Origin::Request,
             Some(id) => Origin::Replay {
-                letter: letter_id(id)?,
+                letter: parse_letter_id(id)?,
             },
         },
         traceparent: record.traceparent.map(Into::into),
-        headers: record.headers.into_iter().map(header).collect(),
+        headers: parse_headers(record.headers),
         query: record.query.into(),
         body: record.body,
     };
     let id = RecordId {
         log,
-        position: position(record.position)?,
+        position: parse_position(record.position)?,
     };
     Ok((Record { id, event }, missing))
 }
 
-/// Converts a stored event into a message with at most the first `most` bytes of its body, and returns the rest of
-/// the body.
+/// Converts a stored event into a message with at most `max_body` bytes of its body, and returns the rest.
 #[must_use]
-pub fn from_record(record: Record, most: usize) -> (pb::Record, Bytes) {
+pub fn from_record(record: Record, max_body: usize) -> (pb::Record, Bytes) {
     let event = record.event;
     let length = u64::try_from(event.body.len()).unwrap_or(u64::MAX);
     let mut body = event.body;
-    let rest = body.split_off(body.len().min(most));
-    let header = |(name, value): (Box<str>, Box<str>)| pb::Header {
-        name: name.into(),
-        value: value.into(),
-    };
+    let rest = body.split_off(body.len().min(max_body));
     let message = pb::Record {
         position: record.id.position.0,
         spec: Bytes::copy_from_slice(&event.spec.0),
@@ -75,7 +69,7 @@ pub fn from_record(record: Record, most: usize) -> (pb::Record, Bytes) {
             Origin::Replay { letter } => Some(from_letter_id(letter)),
         },
         traceparent: event.traceparent.map(Into::into),
-        headers: event.headers.into_iter().map(header).collect(),
+        headers: from_headers(event.headers),
         query: event.query.into(),
         body,
         body_length: length,
@@ -83,31 +77,44 @@ pub fn from_record(record: Record, most: usize) -> (pb::Record, Bytes) {
     (message, rest)
 }
 
-pub(super) fn key(key: pb::Key) -> Result<Key, Malformed> {
-    if key.window_ms > WINDOW_MS {
+pub(super) fn parse_headers(headers: Vec<pb::Header>) -> Vec<(Box<str>, Box<str>)> {
+    let to_pair = |header: pb::Header| (header.name.into(), header.value.into());
+    headers.into_iter().map(to_pair).collect()
+}
+
+pub(super) fn from_headers(headers: Vec<(Box<str>, Box<str>)>) -> Vec<pb::Header> {
+    let to_message = |(name, value): (Box<str>, Box<str>)| pb::Header {
+        name: name.into(),
+        value: value.into(),
+    };
+    headers.into_iter().map(to_message).collect()
+}
+
+pub(super) fn parse_key(key: pb::Key) -> Result<Key, Malformed> {
+    if key.window_ms > MAX_WINDOW_MS {
         return Err(Malformed("a key is remembered for a hundred years at most"));
     }
     Ok(Key {
-        hash: KeyHash(array(&key.hash, "a key has 16 bytes")?),
+        hash: KeyHash(parse_array(&key.hash, "a key has 16 bytes")?),
         window: Duration::from_millis(key.window_ms),
         named: key.named,
     })
 }
 
 pub(super) fn from_key(key: Key) -> pb::Key {
-    let window = u64::try_from(key.window.as_millis()).unwrap_or(WINDOW_MS);
+    let window = u64::try_from(key.window.as_millis()).unwrap_or(MAX_WINDOW_MS);
     pb::Key {
         hash: Bytes::copy_from_slice(&key.hash.0),
-        window_ms: window.min(WINDOW_MS),
+        window_ms: window.min(MAX_WINDOW_MS),
         named: key.named,
     }
 }
 
-fn letter_id(id: pb::LetterId) -> Result<LetterId, Malformed> {
+fn parse_letter_id(id: pb::LetterId) -> Result<LetterId, Malformed> {
     Ok(LetterId {
         record: RecordId {
             log: LogId(id.log),
-            position: position(id.position)?,
+            position: parse_position(id.position)?,
         },
         index: id.index,
     })

@@ -35,8 +35,7 @@ pub fn from_sending(sending: Sending) -> pb::SendRequest {
     }
 }
 
-/// Converts the result of sending Observations to a Destination into a message. Returns `None` if this gateway
-/// can't send Observations at all.
+/// Converts the result of sending Observations into a message. `None`: this gateway can't send any.
 #[must_use]
 pub fn from_sent(outcome: Result<Answer, NotSent>) -> Option<pb::SendResponse> {
     let outcome = match outcome {
@@ -66,7 +65,7 @@ pub fn sent(response: pb::SendResponse) -> Result<Answer, NotSent> {
             host: answer.host,
         }),
         Some(Outcome::Held(pb::Held { reason, message })) => Err(NotSent::Held { reason, message }),
-        Some(Outcome::Fenced(held)) => Err(fenced(held).map_err(malformed)?.into()),
+        Some(Outcome::Fenced(owner)) => Err(fenced(owner).map_err(malformed)?.into()),
         Some(Outcome::Closing(_)) => Err(NotSent::Closing),
         None => Err(malformed(Malformed("an answer says what became of it"))),
     }

@@ -1,5 +1,4 @@
-//! Decides which addresses the gateways have, and through which of them each gateway's journal is read. Does no
-//! I/O.
+//! Decides which addresses the gateways have, and through which of them each journal is read. Does no I/O.
 //!
 //! Two addresses may lead to one gateway, and a gateway may come back with its log at another
 //! address. So each log is attached once, through an address that answers.
@@ -20,28 +19,28 @@ pub(super) struct ResolvedAddresses {
 /// Addresses of gateways that are new or gone since the last lookup of all entries of `--gateways`.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Diff {
-    pub(super) appeared: Vec<SocketAddr>,
-    pub(super) left: Vec<SocketAddr>,
+    pub(super) added: Vec<SocketAddr>,
+    pub(super) removed: Vec<SocketAddr>,
 }
 
 impl ResolvedAddresses {
     /// Stores the results of looking up each entry of `--gateways`, and returns which addresses are new or gone.
     /// `None`: the lookup failed, and the entry keeps its addresses.
     pub(super) fn update(&mut self, answers: Vec<Option<Vec<SocketAddr>>>) -> Diff {
-        let before = self.all();
+        let before = self.addresses();
         for (entry, answer) in answers.into_iter().enumerate() {
             if let Some(addresses) = answer {
                 self.by_entry.insert(entry, addresses.into_iter().collect());
             }
         }
-        let now = self.all();
+        let after = self.addresses();
         Diff {
-            appeared: now.difference(&before).copied().collect(),
-            left: before.difference(&now).copied().collect(),
+            added: after.difference(&before).copied().collect(),
+            removed: before.difference(&after).copied().collect(),
         }
     }
 
-    fn all(&self) -> BTreeSet<SocketAddr> {
+    fn addresses(&self) -> BTreeSet<SocketAddr> {
         self.by_entry.values().flatten().copied().collect()
     }
 }
@@ -55,8 +54,7 @@ pub(super) enum Step {
     Detach(LogId),
 }
 
-/// For each gateway's journal: the address through which the core reads it, and other addresses that lead to the
-/// same journal.
+/// For each gateway's journal: the address through which the core reads it, and others that lead to it, too.
 #[derive(Debug, Default)]
 pub(super) struct Roster {
     logs: BTreeMap<LogId, JournalAddresses>,
@@ -108,24 +106,23 @@ impl Roster {
 
     /// Returns the instructions to read a journal through another of its addresses, if the current one does not
     /// answer and the other one does.
-    pub(super) fn prefer_reachable(&mut self, answers: impl Fn(SocketAddr) -> bool) -> Vec<Step> {
+    pub(super) fn prefer_reachable(
+        &mut self,
+        is_reachable: impl Fn(SocketAddr) -> bool,
+    ) -> Vec<Step> {
         let mut steps = Vec::new();
         for (log, addresses) in &mut self.logs {
-            if answers(addresses.attached) {
+            if is_reachable(addresses.attached) {
                 continue;
             }
-            let Some(better) = addresses
-                .spare
-                .iter()
-                .copied()
-                .find(|spare| answers(*spare))
-            else {
+            let mut spare = addresses.spare.iter().copied();
+            let Some(reachable) = spare.find(|spare| is_reachable(*spare)) else {
                 continue;
             };
-            addresses.spare.remove(&better);
+            addresses.spare.remove(&reachable);
             addresses.spare.insert(addresses.attached);
-            addresses.attached = better;
-            steps.extend([Step::Detach(*log), Step::Attach(*log, better)]);
+            addresses.attached = reachable;
+            steps.extend([Step::Detach(*log), Step::Attach(*log, reachable)]);
         }
         steps
     }
@@ -143,38 +140,30 @@ mod tests {
     fn failed_lookup_keeps_addresses() {
         let mut found = ResolvedAddresses::default();
         let diff = found.update(vec![Some(vec![at(1), at(2)]), None]);
-        assert_eq!((diff.appeared, diff.left), (vec![at(1), at(2)], vec![]));
+        assert_eq!((diff.added, diff.removed), (vec![at(1), at(2)], vec![]));
         assert_eq!(found.update(vec![None, None]), Diff::default());
         let diff = found.update(vec![Some(vec![at(2)]), Some(vec![at(3), at(2)])]);
-        assert_eq!((diff.appeared, diff.left), (vec![at(3)], vec![at(1)]));
+        assert_eq!((diff.added, diff.removed), (vec![at(3)], vec![at(1)]));
         let diff = found.update(vec![Some(vec![]), None]);
         assert_eq!(diff, Diff::default(), "the other entry names it too");
         let diff = found.update(vec![Some(vec![]), Some(vec![])]);
-        assert_eq!((diff.appeared, diff.left), (vec![], vec![at(2), at(3)]));
+        assert_eq!((diff.added, diff.removed), (vec![], vec![at(2), at(3)]));
     }
 
     #[test]
     fn journal_is_attached_once() {
         let mut roster = Roster::default();
         let (one, two) = (LogId(1), LogId(2));
-        assert_eq!(
-            roster.add_address(at(1), one),
-            Some(Step::Attach(one, at(1)))
-        );
+        let attach = |log, n| Some(Step::Attach(log, at(n)));
+        assert_eq!(roster.add_address(at(1), one), attach(one, 1));
         assert_eq!(roster.add_address(at(1), one), None, "again");
         assert_eq!(roster.add_address(at(2), one), None, "an alias");
-        assert_eq!(
-            roster.add_address(at(3), two),
-            Some(Step::Attach(two, at(3)))
-        );
+        assert_eq!(roster.add_address(at(3), two), attach(two, 3));
         let over = [Step::Detach(one), Step::Attach(one, at(2))];
         assert_eq!(roster.remove_address(at(1)), over);
         assert_eq!(roster.remove_address(at(1)), []);
         assert_eq!(roster.remove_address(at(2)), [Step::Detach(one)]);
-        assert_eq!(
-            roster.add_address(at(2), one),
-            Some(Step::Attach(one, at(2)))
-        );
+        assert_eq!(roster.add_address(at(2), one), attach(one, 2));
     }
 
     #[test]
@@ -189,9 +178,7 @@ mod tests {
         let over = [Step::Detach(log), Step::Attach(log, at(2))];
         assert_eq!(roster.prefer_reachable(|address| address == at(2)), over);
         assert_eq!(roster.prefer_reachable(|address| address == at(2)), []);
-        assert_eq!(
-            roster.remove_address(at(2)),
-            [Step::Detach(log), Step::Attach(log, at(1))]
-        );
+        let back = [Step::Detach(log), Step::Attach(log, at(1))];
+        assert_eq!(roster.remove_address(at(2)), back);
     }
 }

@@ -17,13 +17,13 @@ use base::Bucket;
 use journal::batch::{Batch, BatchCounts, NotTaken, Sourced};
 use peer::PeerIdentity;
 
-/// Maximum time between two messages of a core that sends events from inside the cluster, such as changed objects,
-/// to be stored in the gateway's journal.
+/// Maximum time between two messages of a batch.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum number of batches of events from cores that are stored at the same time; others wait. With an event of 8
-/// MiB each, these are 128 MiB.
+/// Maximum number of batches that are stored at once; others wait. With an event of 8 MiB each, these are 128 MiB.
 pub(super) const MAX_BATCHES: usize = 16;
+
+const PART_MISSING: Malformed = Malformed("a part of a body is missing");
 
 /// Stores a batch of events that a core sends from a source inside the cluster, and returns the result.
 pub(super) async fn run(
@@ -38,67 +38,61 @@ pub(super) async fn run(
     let batch = codec::batch(head).map_err(malformed)?;
     shared.check_holder(peer, &batch.holder)?;
     // The semaphore is never closed.
-    let _permit = shared.batches.acquire().await.ok();
-    let mut taken = BatchCounts::default();
+    let _permit = shared.batch_permits.acquire().await.ok();
+    let mut counts = BatchCounts::default();
     let mut incoming: Option<Incoming> = None;
-    while let Some(what) = next_message(&mut messages).await? {
+    while let Some(message) = next_message(&mut messages).await? {
         let mut events = Vec::new();
-        match what {
+        match message {
             What::Batch(_) => return Err(malformed(Malformed("a batch begins once"))),
-            What::Events(_) if incoming.is_some() => {
-                return Err(malformed(Malformed("a part of a body is missing")));
-            }
+            What::Events(_) if incoming.is_some() => return Err(malformed(PART_MISSING)),
             What::Events(list) => {
                 for event in list.events {
                     if incoming.is_some() {
-                        return Err(malformed(Malformed("a part of a body is missing")));
+                        return Err(malformed(PART_MISSING));
                     }
-                    let event = Incoming::new(event).map_err(malformed)?;
-                    if event.is_whole() {
-                        events.push(event.into_event());
-                    } else {
-                        incoming = Some(event);
-                    }
+                    incoming = Some(Incoming::new(event).map_err(malformed)?);
+                    events.extend(take_if_whole(&mut incoming));
                 }
             }
             What::Part(part) => {
-                let Some(mut event) = incoming.take() else {
+                let Some(event) = &mut incoming else {
                     return Err(malformed(Malformed("a part of nothing")));
                 };
                 event.add(&part).map_err(malformed)?;
-                if event.is_whole() {
-                    events.push(event.into_event());
-                } else {
-                    incoming = Some(event);
-                }
+                events.extend(take_if_whole(&mut incoming));
             }
         }
         match append(shared, &batch, events).await {
-            Ok(more) => {
-                taken.accepted += more.accepted;
-                taken.known += more.known;
-                taken.too_large += more.too_large;
+            Ok(added) => {
+                counts.accepted += added.accepted;
+                counts.known += added.known;
+                counts.too_large += added.too_large;
             }
             refused => return to_response(refused),
         }
     }
     if incoming.is_some() {
-        return Err(malformed(Malformed("a part of a body is missing")));
+        return Err(malformed(PART_MISSING));
     }
-    to_response(Ok(taken))
+    to_response(Ok(counts))
+}
+
+/// Removes and returns the event that is being received, if all of its body has come.
+fn take_if_whole(incoming: &mut Option<Incoming>) -> Option<Sourced> {
+    let whole = incoming.take_if(|event| event.is_whole());
+    whole.map(Incoming::into_event)
 }
 
 async fn next_message(messages: &mut Streaming<pb::AppendRequest>) -> Result<Option<What>, Status> {
     let next = tokio::time::timeout(MESSAGE_TIMEOUT, messages.message()).await;
     let next = next.map_err(|_elapsed| Status::deadline_exceeded("a batch was not finished"))??;
-    next.map(|message| {
-        message
-            .what
-            .ok_or_else(|| Status::invalid_argument("nothing is appended"))
-    })
-    .transpose()
+    let empty = || Status::invalid_argument("nothing is appended");
+    next.map(|request| request.what.ok_or_else(empty))
+        .transpose()
 }
 
+/// Stores the events of one message of `batch`, unless the `ShardMap` or the gateway's limit refuses them.
 async fn append(
     shared: &Shared,
     batch: &Batch,
@@ -115,9 +109,9 @@ async fn append(
         events,
         ..batch.clone()
     };
-    let taken = shared.source.append(piece).await?;
-    shared.limit.spend(&batch.ingestor, taken.accepted);
-    Ok(taken)
+    let counts = shared.source.append(piece).await?;
+    shared.limit.spend(&batch.ingestor, counts.accepted);
+    Ok(counts)
 }
 
 fn to_response(outcome: Result<BatchCounts, NotTaken>) -> Result<pb::AppendResponse, Status> {

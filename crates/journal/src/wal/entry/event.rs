@@ -25,8 +25,7 @@ pub(in crate::wal) struct EventHead<'a> {
     pub(in crate::wal) event_id: &'a str,
 }
 
-/// Origin of an event: a request, or the replay of a dead letter. Unlike [`Origin`], this type is `Copy`, for the
-/// journal's index.
+/// Like [`Origin`], but `Copy`, for the journal's index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::wal) enum StoredOrigin {
     Request,
@@ -34,9 +33,8 @@ pub(in crate::wal) enum StoredOrigin {
 }
 
 impl StoredOrigin {
-    /// Returns the position of the earlier event whose dead letter was replayed as this event. `None`: this event
-    /// is no replay.
-    pub(in crate::wal) fn replays(self) -> Option<u64> {
+    /// Returns the position of the event whose dead letter was replayed as this event. `None`: this is no replay.
+    pub(in crate::wal) fn replayed_position(self) -> Option<u64> {
         match self {
             Self::Request => None,
             Self::Replay(letter) => Some(letter.record.position.0),
@@ -117,6 +115,7 @@ pub(in crate::wal) fn window_millis(key: &Key) -> u64 {
     u64::try_from(key.window.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// Decodes the first fields of an event, and returns them with the flags that say which optional ones follow.
 pub(super) fn parse_event_head<'a>(fields: &mut Fields<'a>) -> Option<(EventHead<'a>, u8)> {
     let ingestor = fields.text()?;
     let spec = SpecDigest(fields.array()?);
@@ -159,7 +158,7 @@ pub(in crate::wal) fn read_event(payload: &[u8]) -> Option<Event> {
     } else {
         Some(fields.text()?.into())
     };
-    let count = fields.count(8)?;
+    let count = fields.list_len(8)?;
     let mut headers = Vec::with_capacity(count);
     for _ in 0..count {
         headers.push((fields.text()?.into(), fields.text()?.into()));
@@ -168,9 +167,9 @@ pub(in crate::wal) fn read_event(payload: &[u8]) -> Option<Event> {
         ingestor: IngestorUid(head.ingestor.into()),
         spec: head.spec,
         event_id: head.event_id.into(),
-        key: head.key.map(|(hash, window)| Key {
+        key: head.key.map(|(hash, window_ms)| Key {
             hash,
-            window: std::time::Duration::from_millis(window),
+            window: std::time::Duration::from_millis(window_ms),
             named: head.named,
         }),
         payload: head.payload,

@@ -13,16 +13,14 @@ pub(in crate::wal) struct CompactKey<'a> {
     pub(in crate::wal) payload: PayloadDigest,
     pub(in crate::wal) spec: SpecDigest,
     pub(in crate::wal) accepted_at: Millis,
-    pub(in crate::wal) window: u64,
+    pub(in crate::wal) window_ms: u64,
     pub(in crate::wal) end: Option<(End, Items)>,
-    /// True if the name of the event's Observation follows from the event's id, as in
-    /// [`Key::named`](base::Key::named).
+    /// True if the name of the event's Observation follows from its id, as in [`Key::named`](base::Key::named).
     pub(in crate::wal) named: bool,
     pub(in crate::wal) event_id: &'a str,
 }
 
-/// Maximum size, in bytes, of a stored idempotency key without its two texts: the Ingestor's UID and the event's
-/// id.
+/// Maximum size in bytes of a stored idempotency key without its two texts: the Ingestor's UID and the event's id.
 pub(in crate::wal) const COMPACT_KEY_FIXED: usize = 4 + 16 + 32 + 32 + 8 + 8 + 18;
 
 pub(in crate::wal) fn put_key(out: &mut Vec<u8>, key: &CompactKey<'_>) {
@@ -31,7 +29,7 @@ pub(in crate::wal) fn put_key(out: &mut Vec<u8>, key: &CompactKey<'_>) {
     out.extend_from_slice(&key.payload.0);
     out.extend_from_slice(&key.spec.0);
     out.extend_from_slice(&key.accepted_at.0.to_le_bytes());
-    put_u64(out, key.window);
+    put_u64(out, key.window_ms);
     let has_end = if key.end.is_some() { HAS_END } else { 0 };
     let is_named = if key.named { IS_NAMED } else { 0 };
     out.push(has_end | is_named);
@@ -48,7 +46,7 @@ pub(in crate::wal) fn read_key(payload: &[u8]) -> Option<CompactKey<'_>> {
     let payload = PayloadDigest(fields.array()?);
     let spec = SpecDigest(fields.array()?);
     let accepted_at = fields.millis()?;
-    let window = fields.u64()?;
+    let window_ms = fields.u64()?;
     let flags = fields.u8()?;
     let end = if flags & HAS_END == 0 {
         None
@@ -61,7 +59,7 @@ pub(in crate::wal) fn read_key(payload: &[u8]) -> Option<CompactKey<'_>> {
         payload,
         spec,
         accepted_at,
-        window,
+        window_ms,
         end,
         named: flags & IS_NAMED != 0,
         event_id: std::str::from_utf8(fields.0).ok()?,
@@ -83,7 +81,7 @@ mod tests {
                     payload: PayloadDigest([2; 32]),
                     spec: SpecDigest([3; 32]),
                     accepted_at: Millis(4),
-                    window: 5,
+                    window_ms: 5,
                     end,
                     named,
                     event_id: "github/1",

@@ -1,19 +1,34 @@
 //! Counts events by their outcome, reports the changed counts, and corrects counts where the disk lost entries.
 
-use super::{Index, Ingestor, count};
+use super::{Index, Ingestor, to_u64};
 use crate::{
     End, Items, Tally,
     changes::{Cursor, Since},
 };
 use base::IngestorUid;
 
-impl Index {
-    #[expect(clippy::unused_self, reason = "a question to the index")]
-    pub(in crate::wal) fn tally(&self, ingestor: &Ingestor) -> Tally {
+impl Ingestor {
+    /// Returns the event counts, with the length of the queue as the backlog.
+    pub(in crate::wal) fn current_tally(&self) -> Tally {
         Tally {
-            backlog: count(ingestor.queue.len()),
-            ..ingestor.tally
+            backlog: to_u64(self.queue.len()),
+            ..self.tally
         }
+    }
+
+    /// Returns whether the journal needs to keep nothing of the Ingestor any more. It then has no unfinished
+    /// events, and either never had any events and settings, or was deleted and has no dead letters.
+    pub(in crate::wal) fn is_gone(&self) -> bool {
+        let is_unused = self.in_force.is_none() && self.tally == Tally::default();
+        self.queue.is_empty() && (is_unused || (self.is_deleted && self.letter_entries == 0))
+    }
+}
+
+impl Index {
+    /// Returns the event counts of all Ingestors of which the journal keeps anything.
+    pub(in crate::wal) fn tallies(&self) -> impl Iterator<Item = (IngestorUid, Tally)> {
+        let kept = self.ingestors.iter().filter(|ingestor| !ingestor.is_gone());
+        kept.map(|ingestor| (ingestor.uid.clone(), ingestor.current_tally()))
     }
 
     /// Returns the event counts of Ingestors that changed since a cursor was given, and the next cursor, for
@@ -22,23 +37,16 @@ impl Index {
         &mut self,
         cursor: Cursor,
     ) -> (Cursor, Since<(IngestorUid, Option<Tally>)>) {
-        let (cursor, since) = self.changed.since(cursor);
+        let (cursor, since) = self.changed_tallies.since(cursor);
         let Since::These(numbers) = since else {
             return (cursor, Since::All);
         };
         let changed = numbers.into_iter().filter_map(|number| {
             let ingestor = self.ingestor(number)?;
-            let tally = (!Self::is_gone(ingestor)).then(|| self.tally(ingestor));
+            let tally = (!ingestor.is_gone()).then(|| ingestor.current_tally());
             Some((ingestor.uid.clone(), tally))
         });
         (cursor, Since::These(changed.collect()))
-    }
-
-    /// Returns whether the journal needs to keep nothing of an Ingestor any more. The Ingestor then has no
-    /// unfinished events, and either never had any events and settings, or was deleted and has no dead letters.
-    pub(in crate::wal) fn is_gone(ingestor: &Ingestor) -> bool {
-        let never = ingestor.in_force.is_none() && ingestor.tally == Tally::default();
-        ingestor.queue.is_empty() && (never || (ingestor.forgotten && ingestor.letters == 0))
     }
 }
 
@@ -61,21 +69,21 @@ pub(super) fn count_end(tally: &mut Tally, end: End, items: &Items) {
 pub(super) fn reconcile_after_loss(tally: &mut Tally, backlog: u64) -> u64 {
     let accepted = tally.requests + tally.replays;
     let ends = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
-    let known = ends + tally.damaged + backlog;
-    if accepted >= known {
-        tally.damaged += accepted - known;
-        return accepted - known;
+    let accounted = ends + tally.damaged + backlog;
+    if accepted >= accounted {
+        tally.damaged += accepted - accounted;
+        return accepted - accounted;
     }
-    let mut surplus = known - accepted;
-    for end in [
+    let mut surplus = accounted - accepted;
+    for counter in [
         &mut tally.observed,
         &mut tally.deduplicated,
         &mut tally.filtered,
         &mut tally.dead_lettered,
     ] {
-        let less = surplus.min(*end);
-        *end -= less;
-        surplus -= less;
+        let excess = surplus.min(*counter);
+        *counter -= excess;
+        surplus -= excess;
     }
     tally.requests += surplus;
     0
@@ -96,19 +104,16 @@ mod tests {
     };
     use base::{LogId, Millis, SpecDigest};
 
-    /// A reader that asks only for changed event counts has the same counts in the end as one that reads those of
-    /// all Ingestors.
     #[test]
     fn following_changes_equals_reading_all() {
         let mut random = StdRng::seed_from_u64(5);
         let mut index = Index::new(LogId(1), &Options::default());
         let (mut followed, mut cursor) = (HashMap::new(), Cursor::default());
-        let mut open: Vec<(u32, u64)> = Vec::new();
+        let mut unfinished: Vec<(u32, u64)> = Vec::new();
         for position in 1..5_000 {
             let location = EntryLocation {
-                segment: 1,
-                offset: 0,
                 len: 100,
+                ..EntryLocation::default()
             };
             let ingestor = index.number_by_name(&random.random_range(0..30).to_string());
             let spec = SpecDigest([u8::try_from(ingestor).unwrap(); 32]);
@@ -116,7 +121,7 @@ mod tests {
                 0 => index.forget(ingestor, Millis(0)),
                 1 => {
                     index.put_spec(ingestor, spec, "text".into(), location, Millis(0));
-                    index.put_in_force(ingestor, Some(spec), Millis(0));
+                    index.set_in_force(ingestor, Some(spec), Millis(0));
                 }
                 2..5 => {
                     index.add_record(&NewRecord {
@@ -127,13 +132,14 @@ mod tests {
                         origin: StoredOrigin::Request,
                         key: None,
                         location,
-                        carried: false,
+                        is_carried: false,
                     });
-                    open.push((ingestor, position));
+                    unfinished.push((ingestor, position));
                 }
-                _ if open.is_empty() => {}
+                _ if unfinished.is_empty() => {}
                 _ => {
-                    let (ingestor, position) = open.swap_remove(random.random_range(0..open.len()));
+                    let (ingestor, position) =
+                        unfinished.swap_remove(random.random_range(0..unfinished.len()));
                     let end = End::Observed;
                     let items = single_item(end);
                     let ended = PlainEnd {
@@ -147,9 +153,7 @@ mod tests {
             if position % 5 > 0 {
                 continue;
             }
-            let all = index.ingestors.iter().filter(|one| !Index::is_gone(one));
-            let all = all.map(|one| (one.uid.clone(), index.tally(one)));
-            let all: HashMap<IngestorUid, Tally> = all.collect();
+            let all: HashMap<IngestorUid, Tally> = index.tallies().collect();
             let (now, since) = index.tallies_since(cursor);
             cursor = now;
             match since {

@@ -3,7 +3,7 @@
 
 use std::{cell::Cell, sync::Arc};
 
-use super::{Effect, Op, PendingKey, State};
+use super::{Effect, Op, State};
 use crate::{
     AppendError,
     wal::{
@@ -11,11 +11,11 @@ use crate::{
         engine::Engine,
         entry::{self, Headers, StoredOrigin},
         format::{ENTRY_HEADER, EntryHeader, EntryLocation, Kind},
-        index::{self, NewRecord, RecordKey, count, keys::KeySlot},
+        index::{self, NewRecord, RecordKey, Spec, keys::KeySlot, to_u64},
         recover::digest_prefix,
     },
 };
-use base::{Event, IngestorUid, KeyHash, Millis, Origin, Position, RecordId, SpecDigest};
+use base::{Event, IngestorUid, KeyHash, Millis, Origin, RecordId, SpecDigest};
 
 /// Largest buffer, in bytes, that a thread keeps to encode its next event. Most events are smaller.
 const MAX_SPARE_BUFFER: usize = 16 * 1_024;
@@ -25,8 +25,7 @@ thread_local! {
     static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// An event that is ready for the next group commit. It is encoded and checksummed without holding the journal's
-/// lock.
+/// An event that is ready for the next group commit: encoded and checksummed without holding the journal's lock.
 #[derive(Debug)]
 pub(in crate::wal) struct Prepared {
     ingestor: IngestorUid,
@@ -42,14 +41,15 @@ pub(in crate::wal) struct Prepared {
 /// Result of an attempt to add an event to the next group commit.
 #[derive(Debug)]
 pub(in crate::wal) enum Admission {
-    /// The event is accepted, and waits for the group commit that writes it. The `CommitResult` reports when the
-    /// event is durable, or that the commit failed.
+    /// The event is accepted, and waits for this group commit.
     Staged(Arc<CommitResult>, RecordId),
-    /// The event must wait for a group commit under way, which writes the same idempotency key or is full. The
-    /// caller tries again after it.
-    After(Arc<CommitResult>),
-    /// The event's idempotency key is remembered. `same` says whether the payload is the same, too.
-    Known { slot: KeySlot, same: bool },
+    /// This group commit writes the same idempotency key, or is full.
+    RetryAfter(Arc<CommitResult>),
+    /// The event's idempotency key is remembered.
+    KnownKey {
+        slot: KeySlot,
+        is_same_payload: bool,
+    },
 }
 
 impl Prepared {
@@ -79,9 +79,9 @@ impl Prepared {
             },
             key: event.key.as_ref().map(|key| RecordKey {
                 hash: key.hash,
-                window: entry::window_millis(key),
+                window_ms: entry::window_millis(key),
                 payload: digest_prefix(&event.payload.0),
-                size: index::key_size(&event.ingestor.0, &event.event_id),
+                compact_bytes: index::key_size(&event.ingestor.0, &event.event_id),
             }),
             crc: crc32c::crc32c(&payload),
             payload,
@@ -95,7 +95,7 @@ impl Drop for Prepared {
         let buffer = std::mem::take(&mut self.payload);
         if buffer.capacity() <= MAX_SPARE_BUFFER {
             // While the thread ends, it has no buffer any more.
-            let _ended = BUFFER.try_with(|own| own.set(buffer));
+            let _ended = BUFFER.try_with(|spare| spare.set(buffer));
         }
     }
 }
@@ -110,25 +110,18 @@ impl Engine {
         state.check_accepting()?;
         let ingestor = state.index.number_or_insert(&prepared.ingestor);
         if let Some(key) = &prepared.key {
-            if let Some(slot) = state
-                .index
-                .keys
-                .get(ingestor, &key.hash, prepared.accepted_at)
-            {
-                return Ok(Admission::Known {
+            let keys = &state.index.keys;
+            if let Some(slot) = keys.get(ingestor, &key.hash, prepared.accepted_at) {
+                return Ok(Admission::KnownKey {
                     slot: *slot,
-                    same: slot.payload == key.payload,
+                    is_same_payload: slot.payload == key.payload,
                 });
             }
-            if let Some(pending) = state.pending_keys.get(&(ingestor, key.hash)) {
-                return Ok(Admission::After(Arc::clone(&pending.events_result)));
+            if let Some(commit) = state.pending_keys.get(&(ingestor, key.hash)) {
+                return Ok(Admission::RetryAfter(Arc::clone(commit)));
             }
         }
-        if state
-            .index
-            .spec(&prepared.spec)
-            .is_none_or(|spec| spec.location.len == 0)
-        {
+        if !state.index.spec(&prepared.spec).is_some_and(Spec::has_text) {
             return Err(AppendError::UnknownSpec(prepared.spec));
         }
         if let StoredOrigin::Replay(letter) = prepared.origin
@@ -140,20 +133,21 @@ impl Engine {
         if state.staged.events.bytes.len() + len > self.options.stage_bytes()
             && !state.staged.events.ops.is_empty()
         {
-            return Ok(Admission::After(Arc::clone(&state.staged.events_result)));
+            let commit = Arc::clone(&state.staged.events_result);
+            return Ok(Admission::RetryAfter(commit));
         }
-        if state.used_share(ingestor) + count(len) > self.options.share_bytes {
+        if state.used_share(ingestor) + to_u64(len) > self.options.share_bytes {
             return Err(AppendError::ShareFull);
         }
-        let room = self.room(state);
-        if count(len) > room {
+        let room = self.room_bytes(state);
+        if to_u64(len) > room {
             return Err(AppendError::Full);
         }
         if self.is_reserved_for_others(state, ingestor, room) {
             return Err(AppendError::ShareFull);
         }
         let staged = self.stage_event(state, prepared, ingestor);
-        self.wake(state);
+        self.wake_committer(state);
         Ok(staged)
     }
 
@@ -173,10 +167,10 @@ impl Engine {
     }
 
     /// Returns how many bytes of events the journal still takes. An old segment takes up room until it is removed.
-    pub(in crate::wal) fn room(&self, state: &State) -> u64 {
+    pub(in crate::wal) fn room_bytes(&self, state: &State) -> u64 {
         let live = self.options.live_limit().saturating_sub(state.live_bytes());
         let disk = self.options.total_bytes.saturating_sub(state.disk_bytes());
-        live.min(disk).saturating_sub(state.pending_total)
+        live.min(disk).saturating_sub(state.pending_total_bytes)
     }
 
     /// Returns whether the room that is left in the journal is reserved for other tenants. The last eighth of the
@@ -196,9 +190,11 @@ impl Engine {
         }
         let siblings = tenants.in_same_tenant(ingestor).iter();
         let used: u64 = siblings.map(|number| state.used_share(*number)).sum();
-        used > limit / count(tenants.len())
+        used > limit / to_u64(tenants.len())
     }
 
+    /// Gives an event its position, and adds it to the next group commit. Its room, its idempotency key and the dead
+    /// letter that it replays are reserved until that commit ends.
     fn stage_event(&self, state: &mut State, prepared: &Prepared, ingestor: u32) -> Admission {
         let position = state.next_position;
         state.next_position += 1;
@@ -220,12 +216,9 @@ impl Engine {
             accepted_at: prepared.accepted_at,
             origin: prepared.origin,
             key: prepared.key,
-            location: EntryLocation {
-                segment: 0,
-                offset: 0,
-                len,
-            },
-            carried: false,
+            // Known only once the event is written.
+            location: EntryLocation::default(),
+            is_carried: false,
         };
         events.ops.push(Op {
             offset,
@@ -233,26 +226,16 @@ impl Engine {
             effect: Effect::Event(record),
         });
         *state.pending_bytes.entry(ingestor).or_default() += u64::from(len);
-        state.pending_total += u64::from(len);
+        state.pending_total_bytes += u64::from(len);
         let commit = Arc::clone(&state.staged.events_result);
         if let Some(key) = &prepared.key {
-            state.pending_keys.insert(
-                (ingestor, key.hash),
-                PendingKey {
-                    events_result: Arc::clone(&commit),
-                },
-            );
+            let key = (ingestor, key.hash);
+            state.pending_keys.insert(key, Arc::clone(&commit));
         }
         if let StoredOrigin::Replay(letter) = prepared.origin {
             state.pending_replays.insert(letter);
         }
-        Admission::Staged(
-            commit,
-            RecordId {
-                log: self.log,
-                position: Position(position),
-            },
-        )
+        Admission::Staged(commit, self.record_id(position))
     }
 
     /// Adds an entry that is not an event to the next group commit.
@@ -264,18 +247,16 @@ impl Engine {
         payload: &[u8],
         effect: Effect,
     ) -> Arc<CommitResult> {
-        state
-            .staged
-            .control
-            .push(self, kind, position, payload, effect);
-        self.wake(state);
+        let batch = &mut state.staged.control;
+        batch.push(self, kind, position, payload, effect);
+        self.wake_committer(state);
         Arc::clone(&state.staged.control_result)
     }
 
     /// Wakes the thread that writes the journal if it is asleep.
-    pub(in crate::wal) fn wake(&self, state: &mut State) {
+    pub(in crate::wal) fn wake_committer(&self, state: &mut State) {
         if std::mem::take(&mut state.committer_idle) {
-            self.work.notify_one();
+            self.work_added.notify_one();
         }
     }
 }

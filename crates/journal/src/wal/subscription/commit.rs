@@ -1,12 +1,12 @@
 //! Stores the outcomes of events that a core commits through its subscription.
 
-use std::{collections::HashSet, sync::Arc};
+use std::{collections::HashSet, slice, sync::Arc};
 
 use tokio::sync::oneshot;
 
 use super::{FLAKY_READ, WalSubscription};
 use crate::{
-    Ended, SubscriptionError,
+    Ended, Subscription as _, SubscriptionError,
     wal::{
         commit_result::CommitResult,
         entry::{self, LetterEntry},
@@ -22,121 +22,103 @@ enum Staging {
     /// There is nothing to store: all events whose outcomes the core reports have outcomes already.
     Nothing,
     Staged(oneshot::Receiver<Result<(), SubscriptionError>>),
-    /// The outcome of one of these events is already being written. The core's call waits until that is done, and
-    /// then tries again.
-    After(Arc<CommitResult>),
-}
-
-fn commit_lost<E>(_: E) -> SubscriptionError {
-    SubscriptionError::Disk("the commit was lost".to_owned())
+    /// This group commit is writing another outcome of one of the events.
+    RetryAfter(Arc<CommitResult>),
 }
 
 impl WalSubscription {
+    /// Stores outcomes of events durably: each one with dead letters as an entry of its own, then all others as one.
     pub(super) async fn commit_ends(
         &self,
         ingestor: IngestorUid,
         ends: Vec<Ended>,
     ) -> Result<(), SubscriptionError> {
-        let (plain, lettered): (Vec<Ended>, Vec<Ended>) =
+        let (plain, with_letters): (Vec<Ended>, Vec<Ended>) =
             ends.into_iter().partition(|ended| ended.letters.is_empty());
-        for ended in lettered {
+        for ended in with_letters {
             self.commit_letter(&ingestor, ended).await?;
         }
+        self.commit_with(&ingestor, || self.stage_ends(&ingestor, &plain))
+            .await
+    }
+
+    /// Lets `stage` add outcomes to the next group commit, and waits until they are durable. Tries again if they
+    /// are fenced only because this core itself has claimed the Ingestor's bucket again, under a higher epoch.
+    async fn commit_with(
+        &self,
+        ingestor: &IngestorUid,
+        stage: impl Fn() -> Result<Staging, SubscriptionError>,
+    ) -> Result<(), SubscriptionError> {
+        let lost = |_dropped| SubscriptionError::Disk("the commit was lost".to_owned());
         loop {
-            match self.stage_ends(&ingestor, &plain)? {
+            match stage()? {
                 Staging::Nothing => return Ok(()),
-                Staging::Staged(answer) => {
-                    let result = answer.await.map_err(commit_lost)?;
-                    if !self.should_retry_commit(&ingestor, &result) {
-                        return result;
-                    }
-                }
+                Staging::Staged(answer) => match answer.await.map_err(lost)? {
+                    Err(SubscriptionError::Fenced(_))
+                        if self.epoch(Bucket::of(ingestor)).is_some() => {}
+                    result => return result,
+                },
                 // Whether that commit failed or not, the next try sees what became of the ends.
-                Staging::After(commit) => drop(commit.wait().await),
+                Staging::RetryAfter(commit) => drop(commit.wait().await),
             }
         }
     }
 
-    /// Returns whether to try again to store outcomes of events that the journal has refused, because they came
-    /// under an outdated claim to the Ingestor's bucket. A new attempt helps if this core itself has claimed the
-    /// bucket again, under a higher epoch, and so still has it.
-    fn should_retry_commit(
-        &self,
-        ingestor: &IngestorUid,
-        result: &Result<(), SubscriptionError>,
-    ) -> bool {
-        matches!(result, Err(SubscriptionError::Fenced(_)))
-            && self
-                .epoch_in(&self.engine.state(), Bucket::of(ingestor))
-                .is_some()
-    }
-
-    /// Adds the outcomes of processed events to the next group commit. Events for which the journal already has an
-    /// outcome are left out.
+    /// Adds the outcomes of processed events to the next group commit, unless the journal has one for them already.
     fn stage_ends(
         &self,
         ingestor: &IngestorUid,
         ends: &[Ended],
     ) -> Result<Staging, SubscriptionError> {
         let mut state = self.engine.state();
-        let held = self.claimed_queue(&state, ingestor)?;
-        let Some(number) = held.number else {
+        let claimed = self.claimed_queue(&state, ingestor)?;
+        let Some(number) = claimed.number else {
             return Ok(Staging::Nothing);
         };
-        if let Some(commit) = state.pending_end(ends.iter().map(|ended| ended.position.0)) {
-            return Ok(Staging::After(commit));
+        if let Some(commit) = state.pending_end(ends) {
+            return Ok(Staging::RetryAfter(commit));
         }
-        let queue = state.index.ingestor(number).map(|ingestor| &ingestor.queue);
-        let mut taken = HashSet::new();
-        let ends: Vec<Ended> = ends
-            .iter()
-            .filter(|ended| {
-                let position = ended.position.0;
-                queue.is_some_and(|queue| queue.get(position).is_some()) && taken.insert(position)
-            })
-            .cloned()
-            .collect();
+        let mut seen = HashSet::new();
+        let is_new = |ended: &&Ended| {
+            let position = ended.position.0;
+            state.index.queued(number, position).is_some() && seen.insert(position)
+        };
+        let ends: Vec<Ended> = ends.iter().filter(is_new).cloned().collect();
         if ends.is_empty() {
             return Ok(Staging::Nothing);
         }
-        state.reserve_ends(ends.iter().map(|ended| ended.position.0));
+        state.reserve_ends(&ends);
         let mut payload = Vec::with_capacity(64 + 32 * ends.len());
-        entry::put_commit(&mut payload, ingestor, held.epoch, ends.iter());
+        entry::put_commit(&mut payload, ingestor, claimed.epoch, ends.iter());
         let (reply, answer) = oneshot::channel();
         let effect = Effect::Commit {
             ingestor: number,
-            epoch: held.epoch,
+            epoch: claimed.epoch,
             ends,
-            reply: Some(reply),
+            reply,
         };
         self.engine
             .stage(&mut state, Kind::Commit, 0, &payload, effect);
         Ok(Staging::Staged(answer))
     }
 
-    /// Stores the outcome of one event with dead letters. Its outcome, its dead letters and the event itself are
-    /// written as one entry.
+    /// Stores the outcome of one event, its dead letters and the event itself as one entry.
     async fn commit_letter(
         &self,
         ingestor: &IngestorUid,
         ended: Ended,
     ) -> Result<(), SubscriptionError> {
         let position = ended.position.0;
-        let source = {
+        let (number, source) = {
             let state = self.engine.state();
             let Some(number) = self.claimed_queue(&state, ingestor)?.number else {
                 return Ok(());
             };
-            let Some(slot) = state
-                .index
-                .ingestor(number)
-                .and_then(|ingestor| ingestor.queue.get(position).copied())
-            else {
+            let Some(slot) = state.index.queued(number, position) else {
                 return Ok(());
             };
-            (number, state.source(slot.location()))
+            (number, state.entry_source(slot.location))
         };
-        let (number, source) = source;
         let event = match read_off_thread(vec![source], self.engine.seed).await.pop() {
             Some(Entry::Payload(_, payload)) => payload,
             Some(Entry::Failed(error)) => return Err(SubscriptionError::Disk(error.to_string())),
@@ -147,20 +129,12 @@ impl WalSubscription {
                 return Err(SubscriptionError::Disk(FLAKY_READ.to_owned()));
             }
         };
-        loop {
-            match self.stage_letter(ingestor, number, &ended, &event)? {
-                Staging::Nothing => return Ok(()),
-                Staging::Staged(answer) => {
-                    let result = answer.await.map_err(commit_lost)?;
-                    if !self.should_retry_commit(ingestor, &result) {
-                        return result;
-                    }
-                }
-                Staging::After(commit) => drop(commit.wait().await),
-            }
-        }
+        let stage = || self.stage_letter(ingestor, number, &ended, &event);
+        self.commit_with(ingestor, stage).await
     }
 
+    /// Adds an outcome with its dead letters and the encoded `event` to the next group commit, unless the event has an
+    /// outcome already.
     fn stage_letter(
         &self,
         ingestor: &IngestorUid,
@@ -170,27 +144,22 @@ impl WalSubscription {
     ) -> Result<Staging, SubscriptionError> {
         let position = ended.position.0;
         let mut state = self.engine.state();
-        let held = self.claimed_queue(&state, ingestor)?;
-        if let Some(commit) = state.pending_end([position].into_iter()) {
-            return Ok(Staging::After(commit));
+        let claimed = self.claimed_queue(&state, ingestor)?;
+        if let Some(commit) = state.pending_end(slice::from_ref(ended)) {
+            return Ok(Staging::RetryAfter(commit));
         }
-        let queue = state.index.ingestor(number).map(|ingestor| &ingestor.queue);
-        if queue.is_none_or(|queue| queue.get(position).is_none()) {
+        if state.index.queued(number, position).is_none() {
             return Ok(Staging::Nothing);
         }
-        state.reserve_ends([position].into_iter());
-        let at = self.engine.clock.now();
-        let letters = ended
-            .letters
-            .iter()
-            .map(|letter| (letter.clone(), false))
-            .collect();
+        state.reserve_ends(slice::from_ref(ended));
+        let failed_at = self.engine.clock.now();
+        let letters = ended.letters.iter().map(|letter| (letter.clone(), false));
         let entry = LetterEntry {
-            epoch: Some(held.epoch),
+            epoch: Some(claimed.epoch),
             end: ended.end,
             items: ended.items,
-            at,
-            letters,
+            failed_at,
+            letters: letters.collect(),
             event,
         };
         let mut payload = Vec::with_capacity(event.len() + 1024);
@@ -198,11 +167,12 @@ impl WalSubscription {
         let (reply, answer) = oneshot::channel();
         let effect = Effect::Letter {
             ingestor: number,
-            epoch: held.epoch,
+            epoch: claimed.epoch,
             ended: Box::new(ended.clone()),
-            replays: entry::read_event_head(event).and_then(|head| head.origin.replays()),
-            at,
-            reply: Some(reply),
+            replay_of: entry::read_event_head(event)
+                .and_then(|head| head.origin.replayed_position()),
+            failed_at,
+            reply,
         };
         self.engine
             .stage(&mut state, Kind::Letter, position, &payload, effect);

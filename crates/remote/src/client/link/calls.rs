@@ -1,6 +1,6 @@
 //! Sends a core's calls to a gateway. Each call has a number, and waits for the answer with the same number.
 
-use std::{collections::BTreeSet, num::NonZeroU32, sync::Arc};
+use std::{num::NonZeroU32, sync::Arc};
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
@@ -10,31 +10,33 @@ use super::{
         CALL_TIMEOUT,
         answers::{Answer, PartialFetch},
     },
-    Inner, stopped,
+    Inner, stopped_error,
 };
 use crate::{
     FETCH_BYTES, FETCH_RECORDS, codec,
     pb::{self, ask::What as CoreMessage},
     split,
 };
-use base::{Bucket, IngestorUid, Millis, Position, SpecDigest};
+use base::{IngestorUid, Millis, Position, SpecDigest};
 use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, SubscriptionError};
 
 impl Inner {
+    /// Sends the request that `make_request` makes for a call's number, and waits for the answer. `fetch` collects an
+    /// answer with events, which comes in several messages.
     pub(super) async fn call(
         &self,
-        fetching: Option<PartialFetch>,
-        ask: impl FnOnce(u64) -> CoreMessage,
+        fetch: Option<PartialFetch>,
+        make_request: impl FnOnce(u64) -> CoreMessage,
     ) -> Result<Answer, SubscriptionError> {
         let (reply, answer) = oneshot::channel();
-        let waiting = {
+        let guard = {
             let mut state = self.state.lock();
-            let Some(out) = state.outbox.clone() else {
+            let Some(outbox) = state.outbox.clone() else {
                 let why = "there is no connection to the gateway".to_owned();
                 return Err(SubscriptionError::Unreachable(why));
             };
-            let call = state.pending.register(reply, fetching);
-            if !out.try_push(ask(call)) {
+            let call = state.pending.register(reply, fetch);
+            if !outbox.try_push(make_request(call)) {
                 state.pending.forget(call);
                 let why = "the gateway takes nothing".to_owned();
                 return Err(SubscriptionError::Unreachable(why));
@@ -42,10 +44,10 @@ impl Inner {
             CallGuard { inner: self, call }
         };
         let answer = tokio::time::timeout(CALL_TIMEOUT, answer).await;
-        drop(waiting);
+        drop(guard);
         match answer {
             Ok(Ok(answer)) => answer.map_err(|error| self.retry_if_own_epoch(error)),
-            Ok(Err(_gone)) => Err(stopped()),
+            Ok(Err(_gone)) => Err(stopped_error()),
             Err(_elapsed) => {
                 // If this was a claim, the gateway may still carry it out, and the answer would
                 // then look like one to a claim that was given up. On a new connection everything
@@ -76,24 +78,21 @@ impl Inner {
         }
     }
 
+    /// Claims buckets at the gateway, and returns the refused claims.
     pub(super) async fn claim(&self, claims: Vec<Claim>) -> Result<Vec<Fenced>, SubscriptionError> {
-        let _permit = self.calls.acquire().await.ok();
-        let message: Vec<_> = claims.iter().map(codec::from_claim).collect();
+        let _permit = self.call_permits.acquire().await.ok();
         let answer = self.call(None, |call| {
-            CoreMessage::Claim(pb::ClaimBuckets {
-                call,
-                claims: message,
-            })
+            let claims = claims.iter().map(codec::from_claim).collect();
+            CoreMessage::Claim(pb::ClaimBuckets { call, claims })
         });
         let Answer::Claimed { held, refused } = answer.await? else {
             return Err(wrong_answer());
         };
-        let asked: BTreeSet<Bucket> = claims.iter().map(|claim| claim.bucket).collect();
-        let answered = |bucket: &Bucket| {
-            held.iter().any(|claim| claim.bucket == *bucket)
-                || refused.iter().any(|fenced| fenced.bucket == *bucket)
+        let is_answered = |asked: &Claim| {
+            held.iter().any(|claim| claim.bucket == asked.bucket)
+                || refused.iter().any(|fenced| fenced.bucket == asked.bucket)
         };
-        if asked.iter().all(answered) {
+        if claims.iter().all(is_answered) {
             return Ok(refused);
         }
         let why = "a bucket changed hands while it was claimed".to_owned();
@@ -107,14 +106,14 @@ impl Inner {
         limit: FetchLimit,
     ) -> Result<Fetched, SubscriptionError> {
         self.state.lock().ensure_not_lost(&ingestor)?;
-        let most = NonZeroU32::new(FETCH_RECORDS).unwrap_or(NonZeroU32::MIN);
+        let max_records = NonZeroU32::new(FETCH_RECORDS).unwrap_or(NonZeroU32::MIN);
         let limit = FetchLimit {
-            records: limit.records.min(most),
+            records: limit.records.min(max_records),
             bytes: limit.bytes.min(FETCH_BYTES),
         };
-        let _permit = self.fetches.acquire().await.ok();
-        let fetching = PartialFetch::new(self.shared.log, ingestor.clone(), limit);
-        let answer = self.call(Some(fetching), |call| {
+        let _permit = self.fetch_permits.acquire().await.ok();
+        let partial = PartialFetch::new(self.shared.log, ingestor.clone(), limit);
+        let answer = self.call(Some(partial), |call| {
             CoreMessage::Fetch(pb::Fetch {
                 call,
                 ingestor: ingestor.0.as_ref().to_owned(),
@@ -129,6 +128,7 @@ impl Inner {
         Ok(fetched)
     }
 
+    /// Sends outcomes of events to the gateway, in as many calls as their size needs.
     pub(super) async fn commit(
         &self,
         ingestor: IngestorUid,
@@ -141,7 +141,7 @@ impl Inner {
             lists.push(Vec::new());
         }
         for ends in lists {
-            let _permit = self.calls.acquire().await.ok();
+            let _permit = self.call_permits.acquire().await.ok();
             let ingestor = ingestor.0.as_ref().to_owned();
             let answer = self.call(None, |call| {
                 CoreMessage::Commit(pb::Commit {
@@ -157,46 +157,44 @@ impl Inner {
         Ok(())
     }
 
+    /// Asks the gateway for the text of a decision spec, and checks that the text has this digest.
     pub(super) async fn spec(
         &self,
         digest: SpecDigest,
     ) -> Result<Option<Arc<str>>, SubscriptionError> {
-        let _permit = self.calls.acquire().await.ok();
-        let bytes = Bytes::copy_from_slice(&digest.0);
+        let _permit = self.call_permits.acquire().await.ok();
         let answer = self.call(None, |call| {
-            CoreMessage::GetSpec(pb::GetSpec {
-                call,
-                digest: bytes,
-            })
+            let digest = Bytes::copy_from_slice(&digest.0);
+            CoreMessage::GetSpec(pb::GetSpec { call, digest })
         });
         let Answer::Spec(text) = answer.await? else {
             return Err(wrong_answer());
         };
-        if text
-            .as_ref()
-            .is_some_and(|text| SpecDigest::of(text) != digest)
-        {
+        let received = text.as_deref().map(SpecDigest::of);
+        if received.is_some_and(|received| received != digest) {
             return Err(wrong_answer());
         }
         Ok(text.map(codec::shared))
     }
 
+    /// Asks the gateway when the oldest unfinished event of an Ingestor was accepted.
     pub(super) async fn oldest(
         &self,
         ingestor: IngestorUid,
     ) -> Result<Option<Millis>, SubscriptionError> {
         self.state.lock().ensure_not_lost(&ingestor)?;
-        let _permit = self.calls.acquire().await.ok();
+        let _permit = self.call_permits.acquire().await.ok();
         let ingestor = ingestor.0.as_ref().to_owned();
         let answer = self.call(None, |call| {
             CoreMessage::GetOldest(pb::GetOldest { call, ingestor })
         });
-        let Answer::Oldest(at) = answer.await? else {
+        let Answer::Oldest(accepted_at) = answer.await? else {
             return Err(wrong_answer());
         };
-        Ok(at)
+        Ok(accepted_at)
     }
 
+    /// Waits until Ingestors have new events, and returns them. Fails once for each bucket that was lost.
     pub(super) async fn ready(&self) -> Result<Vec<IngestorUid>, SubscriptionError> {
         loop {
             let notified = self.news.notified();
@@ -215,8 +213,7 @@ fn wrong_answer() -> SubscriptionError {
     SubscriptionError::Unreachable("the gateway's answer answers something else".to_owned())
 }
 
-/// Guard for a request that waits for the gateway's answer. Dropping it removes the request from the list of
-/// waiting ones, also when the caller gave up.
+/// Guard that removes a request from those that wait for the gateway's answer, also when the caller gave up.
 struct CallGuard<'a> {
     inner: &'a Inner,
     call: u64,
