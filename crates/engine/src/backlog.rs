@@ -31,8 +31,8 @@ impl Backlog for Shared {
                 // A log whose bucket isn't claimed, or that can't be reached, may hold records of
                 // any age, so the answer is unknown.
                 let claimed = log.claimed(Bucket::of(ingestor))?;
-                let found = claimed.subscription.oldest(ingestor).await.ok()?;
-                oldest = oldest.into_iter().chain(found).min();
+                let accepted_at = claimed.subscription.oldest(ingestor).await.ok()?;
+                oldest = oldest.into_iter().chain(accepted_at).min();
             }
             Some(oldest)
         }
@@ -57,8 +57,13 @@ impl Backlog for Shared {
                 records: NonZeroU32::MIN,
                 bytes: 1,
             };
-            let found = claimed.subscription.fetch(&ingestor, after, limit).await;
-            found.is_ok_and(|found| found.records.first().is_none_or(|first| first.id != record))
+            let fetched = claimed.subscription.fetch(&ingestor, after, limit).await;
+            fetched.is_ok_and(|fetched| {
+                fetched
+                    .records
+                    .first()
+                    .is_none_or(|first| first.id != record)
+            })
         }
         .boxed()
     }

@@ -25,14 +25,17 @@ pub(super) struct ClosedEndpoints {
     shared: Weak<Shared>,
     /// Name, help text and labels of the metric of closed endpoints, which refuse all events although senders rely
     /// on them. Its values are computed whenever the metrics are read.
-    described: IntGaugeVec,
+    descriptor: IntGaugeVec,
 }
 
 impl ClosedEndpoints {
     pub(super) fn new(shared: &Arc<Shared>) -> prometheus::Result<Self> {
         let described = gauge()?;
         let shared = Arc::downgrade(shared);
-        Ok(Self { shared, described })
+        Ok(Self {
+            shared,
+            descriptor: described,
+        })
     }
 }
 
@@ -42,18 +45,20 @@ fn gauge() -> prometheus::Result<IntGaugeVec> {
     IntGaugeVec::new(options, &["namespace", "ingestor", "reason"])
 }
 
-fn series(all: Vec<Endpoint>) -> Vec<MetricFamily> {
+fn closed_series(endpoints: Vec<Endpoint>) -> Vec<MetricFamily> {
     let Ok(gauge) = gauge() else {
         return Vec::new();
     };
     // Without a gateway all are closed. That shows in the metrics of gateways.
     let unserved = Reason::GatewayUnavailable.as_str();
-    let closed = shut_out(all).into_iter().filter_map(|one| match one.state {
-        State::Closed { reason, .. } if reason != unserved => {
-            Some([one.namespace, one.ingestor, reason])
-        }
-        State::Open | State::Pending | State::Closed { .. } => None,
-    });
+    let closed = shut_out(endpoints)
+        .into_iter()
+        .filter_map(|endpoint| match endpoint.state {
+            State::Closed { reason, .. } if reason != unserved => {
+                Some([endpoint.namespace, endpoint.ingestor, reason])
+            }
+            State::Open | State::Pending | State::Closed { .. } => None,
+        });
     for labels in closed.take(MAX_LABELLED) {
         gauge.with_label_values(&labels).set(1);
     }
@@ -62,7 +67,7 @@ fn series(all: Vec<Endpoint>) -> Vec<MetricFamily> {
 
 impl Collector for ClosedEndpoints {
     fn desc(&self) -> Vec<&Desc> {
-        self.described.desc()
+        self.descriptor.desc()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
@@ -73,7 +78,7 @@ impl Collector for ClosedEndpoints {
         let all = all
             .iter()
             .filter_map(|(_, ingestor)| Endpoint::of(ingestor));
-        series(all.collect())
+        closed_series(all.collect())
     }
 }
 
@@ -96,7 +101,7 @@ mod tests {
             closed("a", Reason::SecretForbidden),
             closed("b", Reason::GatewayUnavailable),
         ];
-        let text = prometheus::TextEncoder::new().encode_to_string(&series(all));
+        let text = prometheus::TextEncoder::new().encode_to_string(&closed_series(all));
         let text = text.unwrap();
         let lines: Vec<_> = text.lines().filter(|line| !line.starts_with('#')).collect();
         let of_a =

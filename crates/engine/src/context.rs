@@ -81,7 +81,7 @@ impl Gateway for Log {
     }
 
     fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
-        self.standing.facts(ingestor)
+        self.states.facts(ingestor)
     }
 
     fn append<'a>(
@@ -91,11 +91,11 @@ impl Gateway for Log {
     ) -> BoxFuture<'a, Result<BatchCounts, NotTaken>> {
         async move {
             let _call = self.begin_call(clock.instant());
-            let taken = self.intake.append_all(batch).await;
-            if taken.is_ok() {
+            let appended = self.intake.append_all(batch).await;
+            if appended.is_ok() {
                 self.mark_answered(clock.instant());
             }
-            taken
+            appended
         }
         .boxed()
     }

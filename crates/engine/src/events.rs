@@ -13,7 +13,7 @@ use api::Ingestor;
 use ops::kube::FIELD_MANAGER;
 
 /// Time limit for the API server's answer when a Kubernetes Event is created.
-const LIMIT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Creates Kubernetes Events in the name of this core.
 pub(super) struct Events {
@@ -60,7 +60,7 @@ impl Events {
         let recorder = Recorder::new(self.client.clone(), self.reporter.clone());
         let about = about.object_ref(&());
         let published = recorder.publish(&event, &about);
-        match tokio::time::timeout(LIMIT, published).await {
+        match tokio::time::timeout(TIMEOUT, published).await {
             Ok(Ok(())) => true,
             Ok(Err(error)) => {
                 info!(reason, %error, "the API server accepts no Event");

@@ -24,7 +24,7 @@ use coordination::names::REACHABLE;
 const REPEAT_EVERY: Duration = Duration::from_mins(50);
 
 /// How long to wait before a Kubernetes Event that the API server didn't accept is tried again.
-const RETRY: Duration = Duration::from_mins(1);
+const RETRY_AFTER: Duration = Duration::from_mins(1);
 
 const NOTE: &str = "status.owner has the highest possible epoch, so this status can't be written any more. Events are still processed. Delete this Ingestor and create it again.";
 
@@ -33,7 +33,7 @@ const NOTE: &str = "status.owner has the highest possible epoch, so this status 
 #[derive(Debug, Default)]
 pub(super) struct ExhaustedEpochs {
     /// Ingestors with a Kubernetes Event about their unwritable status, and until when they get no other one.
-    quiet: HashMap<IngestorUid, Instant>,
+    muted_until: HashMap<IngestorUid, Instant>,
 }
 
 impl ExhaustedEpochs {
@@ -45,11 +45,11 @@ impl ExhaustedEpochs {
         now: Instant,
         exhausted: Vec<(&IngestorUid, Arc<Ingestor>)>,
     ) {
-        self.quiet.retain(|_, until| now < *until);
-        let found = exhausted
+        self.muted_until.retain(|_, until| now < *until);
+        let unreported = exhausted
             .into_iter()
-            .find(|(uid, _)| !self.quiet.contains_key(*uid));
-        let Some((uid, ingestor)) = found else {
+            .find(|(uid, _)| !self.muted_until.contains_key(*uid));
+        let Some((uid, ingestor)) = unreported else {
             return;
         };
         let (namespace, name) = (
@@ -62,8 +62,12 @@ impl ExhaustedEpochs {
         );
         let is_published = events.warn(&ingestor, "EpochExhausted", "WriteStatus", NOTE);
         let is_published = is_published.await;
-        let wait = if is_published { REPEAT_EVERY } else { RETRY };
-        self.quiet.insert(uid.clone(), now + wait);
+        let wait = if is_published {
+            REPEAT_EVERY
+        } else {
+            RETRY_AFTER
+        };
+        self.muted_until.insert(uid.clone(), now + wait);
     }
 }
 
@@ -73,9 +77,10 @@ pub(super) fn is_exhausted(ingestor: &Ingestor, holder: &str, epoch: Epoch) -> b
     let status = ingestor.status.as_ref();
     let owner = status.and_then(|status| status.owner.as_ref());
     owner.is_some_and(|owner| {
-        u64::try_from(owner.epoch).is_ok_and(|stored| {
-            let refuses = stored > epoch.0 || (stored == epoch.0 && owner.holder != holder);
-            stored >= REACHABLE && refuses
+        u64::try_from(owner.epoch).is_ok_and(|stored_epoch| {
+            let fences_us =
+                stored_epoch > epoch.0 || (stored_epoch == epoch.0 && owner.holder != holder);
+            stored_epoch >= REACHABLE && fences_us
         })
     })
 }

@@ -33,27 +33,27 @@ type Claiming = BoxFuture<'static, (Vec<Claim>, Result<Vec<Fenced>, Subscription
 
 /// Has the events in one gateway's journal processed, until the gateway has left the cluster or this core stops.
 pub(super) async fn run(shared: Arc<Shared>, log: Arc<Log>, tasks: Tasks) {
-    let gone = log.gone.clone();
+    let detached = log.detached.clone();
     let mut has_warned = false;
-    while !gone.is_cancelled() {
+    while !detached.is_cancelled() {
         let Some(holder) = shared.holder() else {
             tokio::select! {
-                () = gone.cancelled() => return,
-                () = log.wake.notified() => continue,
+                () = detached.cancelled() => return,
+                () = log.claims_changed.notified() => continue,
             }
         };
         let opened = tokio::select! {
-            () = gone.cancelled() => return,
+            () = detached.cancelled() => return,
             opened = log.queues.open(holder.clone()) => opened,
         };
         let error = match opened {
             Ok(subscription) => {
                 log.mark_answered(shared.clock.instant());
-                let over = CancellationToken::new();
+                let closed = CancellationToken::new();
                 let session = shared.open_session(&log, &holder, |number| Session {
                     number,
                     subscription,
-                    over,
+                    closed,
                 });
                 let Some(session) = session else { continue };
                 has_warned = false;
@@ -66,7 +66,7 @@ pub(super) async fn run(shared: Arc<Shared>, log: Arc<Log>, tasks: Tasks) {
             // If the holder has changed, the next subscription is opened at once under the new
             // name. If the log has closed, it is left alone for a while.
             if shared.holder().as_ref() == Some(&holder) {
-                back_off(&shared, &gone).await;
+                back_off(&shared, &detached).await;
             }
             continue;
         };
@@ -74,12 +74,13 @@ pub(super) async fn run(shared: Arc<Shared>, log: Arc<Log>, tasks: Tasks) {
             has_warned = true;
             warn!(log = %log.id, %error, "a log can't be subscribed to; it is tried again");
         }
-        back_off(&shared, &gone).await;
+        back_off(&shared, &detached).await;
     }
 }
 
-async fn back_off(shared: &Shared, gone: &CancellationToken) {
-    gone.run_until_cancelled(tokio::time::sleep(shared.retry_delay()))
+async fn back_off(shared: &Shared, detached: &CancellationToken) {
+    detached
+        .run_until_cancelled(tokio::time::sleep(shared.retry_delay()))
         .await;
 }
 
@@ -92,21 +93,21 @@ struct Subscriber<'a> {
     claiming: Option<Claiming>,
     /// Ingestors with new events whose bucket is still being claimed. Their queues start when the journal has
     /// answered.
-    early: HashSet<IngestorUid>,
+    awaiting_claim: HashSet<IngestorUid>,
     /// True if this core has taken over buckets, or may have, that it still has to claim in the journal.
-    due: bool,
+    has_unclaimed: bool,
     /// Time until which more buckets are collected before the next claim; see [`GATHER_CLAIMS`].
     gather_until: Option<Instant>,
     /// Earliest time to ask the journal again for the events of more buckets, after an error or a refusal.
-    not_before: Option<Instant>,
+    retry_at: Option<Instant>,
 }
 
 enum Event {
-    Over,
-    Answered(Vec<Claim>, Result<Vec<Fenced>, SubscriptionError>),
-    Ready(Result<Vec<IngestorUid>, SubscriptionError>),
+    Closed,
+    ClaimAnswered(Vec<Claim>, Result<Vec<Fenced>, SubscriptionError>),
+    NewEvents(Result<Vec<IngestorUid>, SubscriptionError>),
     /// It is time to claim buckets: this core has taken some over, or its permission to begin writes has changed.
-    Due,
+    ClaimDue,
     Recheck,
 }
 
@@ -118,87 +119,87 @@ impl<'a> Subscriber<'a> {
             tasks,
             session,
             claiming: None,
-            early: HashSet::new(),
-            due: true,
+            awaiting_claim: HashSet::new(),
+            has_unclaimed: true,
             gather_until: None,
-            not_before: None,
+            retry_at: None,
         }
     }
 
     /// Claims this core's buckets in the journal and starts tasks for new events, until the subscription is over.
-    /// Returns the error that ended it; `None`: it was cancelled through [`Session::over`] or [`Log::gone`].
+    /// Returns the error that ended it; `None`: it was cancelled through [`Session::closed`] or [`Log::detached`].
     async fn run(mut self) -> Option<SubscriptionError> {
         let subscription = Arc::clone(&self.session.subscription);
         let mut ready = subscription.ready();
-        let mut gate = self.shared.gate.subscribe();
+        let mut gate = self.shared.write_gate.subscribe();
         let mut ingestors = self.shared.ingestors.changes();
         self.schedule_claim();
-        let failed = loop {
+        let error_at_end = loop {
             let now = self.shared.clock.instant();
-            self.not_before = self.not_before.filter(|at| *at > now);
+            self.retry_at = self.retry_at.filter(|at| *at > now);
             self.gather_until = self.gather_until.filter(|at| *at > now);
             self.start_claim(*gate.borrow_and_update());
-            let is_due = self.not_before.is_none();
-            let listed = self.shared.ingestors.is_complete();
+            let may_ask = self.retry_at.is_none();
+            let is_listed = self.shared.ingestors.is_complete();
             let takes_events = !self.shared.draining.is_cancelled();
-            let timer = [self.not_before, self.gather_until]
+            let timer = [self.retry_at, self.gather_until]
                 .into_iter()
                 .flatten()
                 .min();
             let event = tokio::select! {
                 biased;
-                () = self.log.gone.cancelled() => Event::Over,
-                () = self.session.over.cancelled() => Event::Over,
-                (claims, answer) = optional(&mut self.claiming) => Event::Answered(claims, answer),
-                with_events = &mut ready, if is_due && listed && takes_events => {
+                () = self.log.detached.cancelled() => Event::Closed,
+                () = self.session.closed.cancelled() => Event::Closed,
+                (claims, answer) = optional(&mut self.claiming) => Event::ClaimAnswered(claims, answer),
+                uids = &mut ready, if may_ask && is_listed && takes_events => {
                     ready = subscription.ready();
-                    Event::Ready(with_events)
+                    Event::NewEvents(uids)
                 }
-                () = self.log.wake.notified() => Event::Due,
-                Ok(()) = gate.changed() => Event::Due,
-                Ok(()) = ingestors.changed(), if !listed => Event::Recheck,
+                () = self.log.claims_changed.notified() => Event::ClaimDue,
+                Ok(()) = gate.changed() => Event::ClaimDue,
+                Ok(()) = ingestors.changed(), if !is_listed => Event::Recheck,
                 () = self.shared.draining.cancelled(), if takes_events => Event::Recheck,
                 () = sleep_until(&*self.shared.clock, timer) => Event::Recheck,
             };
             let outcome = match event {
-                Event::Over => break None,
+                Event::Closed => break None,
                 Event::Recheck => Ok(()),
-                Event::Due => {
+                Event::ClaimDue => {
                     self.schedule_claim();
                     Ok(())
                 }
-                Event::Answered(claims, answer) => self.on_claims_answered(&claims, answer),
-                Event::Ready(with_events) => with_events.map(|with_events| {
+                Event::ClaimAnswered(claims, answer) => self.on_claims_answered(&claims, answer),
+                Event::NewEvents(uids) => uids.map(|uids| {
                     self.log.mark_answered(self.shared.clock.instant());
-                    self.start_queues(with_events);
+                    self.start_queues(uids);
                 }),
             };
             if let Err(error) = outcome
-                && !self.survives(&error)
+                && !self.can_continue_after(&error)
             {
                 break Some(error);
             }
         };
         self.shared.close_session(self.log, &self.session);
-        failed
+        error_at_end
     }
 
     fn schedule_claim(&mut self) {
-        self.due = true;
+        self.has_unclaimed = true;
         let until = self.shared.clock.instant() + GATHER_CLAIMS;
         self.gather_until.get_or_insert(until);
     }
 
-    /// Claims the buckets in the journal that are still to be claimed, if this core may write now (`open`).
-    fn start_claim(&mut self, open: bool) {
-        if self.log.take_claim_delay() && self.not_before.is_none() {
-            self.not_before = Some(self.shared.clock.instant() + self.shared.retry_delay());
+    /// Claims the buckets in the journal that are still to be claimed, if this core may write now (`is_gate_open`).
+    fn start_claim(&mut self, is_gate_open: bool) {
+        if self.log.take_claim_delay() && self.retry_at.is_none() {
+            self.retry_at = Some(self.shared.clock.instant() + self.shared.retry_delay());
         }
-        let waits = self.gather_until.is_some() || self.not_before.is_some();
-        if !self.due || !open || waits || self.claiming.is_some() {
+        let must_wait = self.gather_until.is_some() || self.retry_at.is_some();
+        if !self.has_unclaimed || !is_gate_open || must_wait || self.claiming.is_some() {
             return;
         }
-        self.due = false;
+        self.has_unclaimed = false;
         let claims = self.shared.take_pending_claims(self.log, &self.session);
         if claims.is_empty() {
             return;
@@ -217,7 +218,7 @@ impl<'a> Subscriber<'a> {
         answer: Result<Vec<Fenced>, SubscriptionError>,
     ) -> Result<(), SubscriptionError> {
         // Epochs may have risen while the claim was under way.
-        self.due = true;
+        self.has_unclaimed = true;
         let refused = answer.as_deref().ok();
         self.shared
             .on_claims_answered(self.log, &self.session, claims, refused);
@@ -227,24 +228,24 @@ impl<'a> Subscriber<'a> {
             log = %self.log.id, claimed = claims.len().saturating_sub(refused), refused,
             "buckets claimed"
         );
-        let early = std::mem::take(&mut self.early);
-        self.start_queues(early);
+        let uids = std::mem::take(&mut self.awaiting_claim);
+        self.start_queues(uids);
         Ok(())
     }
 
     /// Returns whether the subscription to the journal goes on after an error.
-    fn survives(&mut self, error: &SubscriptionError) -> bool {
+    fn can_continue_after(&mut self, error: &SubscriptionError) -> bool {
         if matches!(error, SubscriptionError::Closing) {
             return false;
         }
         if let Some(wait) = self.shared.on_subscription_error(self.log, error) {
-            self.not_before = Some(self.shared.clock.instant() + wait);
+            self.retry_at = Some(self.shared.clock.instant() + wait);
         }
         true
     }
 
-    fn start_queues(&mut self, with_events: impl IntoIterator<Item = IngestorUid>) {
-        for uid in with_events {
+    fn start_queues(&mut self, uids: impl IntoIterator<Item = IngestorUid>) {
+        for uid in uids {
             self.start_queue(uid);
         }
     }
@@ -254,7 +255,7 @@ impl<'a> Subscriber<'a> {
             // If no claim is under way, the bucket has just been let go of, and the records are
             // left to its next owner.
             if self.claiming.is_some() {
-                self.early.insert(uid);
+                self.awaiting_claim.insert(uid);
             }
             return;
         };
@@ -264,9 +265,9 @@ impl<'a> Subscriber<'a> {
         let Some(permit) = QueuePermit::begin(self.shared, claimed) else {
             return;
         };
-        if let Some((permit, more)) = self.shared.slots.register(&uid, permit) {
-            let working = contain::run(Arc::clone(self.shared), uid, permit, more);
-            self.tasks.spawn_contained("engine: queue", working);
+        if let Some((permit, wake_up)) = self.shared.slots.register(&uid, permit) {
+            let queue = contain::run(Arc::clone(self.shared), uid, permit, wake_up);
+            self.tasks.spawn_contained("engine: queue", queue);
         }
     }
 }

@@ -32,7 +32,7 @@ const BUDGET_KIB: usize = 32 * 1_024;
 
 /// Number of Ingestors that may keep a few events of this journal in memory beyond the memory budget, while their
 /// writes to the API server fail. With at most 128 KiB for each, these are 8 MiB.
-const KEEPERS: usize = 64;
+const MAX_UNBUDGETED_QUEUES: usize = 64;
 
 /// Time after which a journal counts as gone for good if its gateway has left and doesn't come back. Until then the
 /// Observations of its events are kept beyond their TTL: the journal may still have an event, and its Observation
@@ -45,14 +45,14 @@ pub(super) struct Log {
     pub(super) id: LogId,
     pub(super) queues: Arc<dyn Queues>,
     /// State of the gateway's endpoints, and the counts of its events.
-    pub(super) standing: Arc<dyn IngestorStates>,
+    pub(super) states: Arc<dyn IngestorStates>,
     pub(super) intake: Arc<dyn Intake>,
-    pub(super) budget: Arc<Semaphore>,
-    pub(super) keepers: Arc<Semaphore>,
+    pub(super) memory_budget: Arc<Semaphore>,
+    pub(super) unbudgeted_queues: Arc<Semaphore>,
     /// Cancelled when this core stops using the journal, or stops itself.
-    pub(super) gone: CancellationToken,
+    pub(super) detached: CancellationToken,
     /// Wakes the task that asks the journal for the events of buckets, when the buckets or this core's name change.
-    pub(super) wake: Notify,
+    pub(super) claims_changed: Notify,
     session: Mutex<Option<Session>>,
     claimed_buckets: RwLock<HashMap<Bucket, Arc<ClaimedBucket>>>,
     unreachable: AtomicBool,
@@ -69,7 +69,7 @@ pub(super) struct Session {
     pub(super) number: u64,
     pub(super) subscription: Arc<dyn Subscription>,
     /// Cancelled when the subscription to the journal is over.
-    pub(super) over: CancellationToken,
+    pub(super) closed: CancellationToken,
 }
 
 /// A bucket in one journal that has accepted this core as the owner, so that the core processes its events there.
@@ -83,7 +83,7 @@ pub(super) struct ClaimedBucket {
     pub(super) draining: CancellationToken,
     /// Cancelled when all work on the bucket has to end at once.
     pub(super) stop: CancellationToken,
-    queues: AtomicUsize,
+    running_queues: AtomicUsize,
 }
 
 /// Marks a call to a journal as unanswered, as long as this value exists.
@@ -105,12 +105,12 @@ impl Log {
         Self {
             id,
             queues: Arc::<Parts<_>>::clone(&parts),
-            standing: Arc::<Parts<_>>::clone(&parts),
+            states: Arc::<Parts<_>>::clone(&parts),
             intake: parts,
-            budget: Arc::new(Semaphore::new(BUDGET_KIB)),
-            keepers: Arc::new(Semaphore::new(KEEPERS)),
-            gone: stop.child_token(),
-            wake: Notify::new(),
+            memory_budget: Arc::new(Semaphore::new(BUDGET_KIB)),
+            unbudgeted_queues: Arc::new(Semaphore::new(MAX_UNBUDGETED_QUEUES)),
+            detached: stop.child_token(),
+            claims_changed: Notify::new(),
             session: Mutex::new(None),
             claimed_buckets: RwLock::default(),
             unreachable: AtomicBool::new(false),
@@ -135,7 +135,7 @@ impl Log {
     }
 
     /// Returns whether the journal has answered this core yet, so that its event counts are known.
-    pub(super) fn was_reached(&self) -> bool {
+    pub(super) fn has_answered(&self) -> bool {
         self.reached.load(Ordering::Relaxed)
     }
 
@@ -162,7 +162,7 @@ impl Log {
             self.unreachable.store(false, Ordering::Relaxed);
             *self.lost.lock() = None;
         }
-        if !self.was_reached() {
+        if !self.has_answered() {
             self.reached.store(true, Ordering::Relaxed);
         }
     }
@@ -192,8 +192,8 @@ impl Log {
 
     pub(super) fn insert_claimed(&self, claimed: Arc<ClaimedBucket>) {
         let mut claimed_buckets = self.claimed_buckets.write();
-        if let Some(before) = claimed_buckets.insert(claimed.bucket, claimed) {
-            before.stop.cancel();
+        if let Some(replaced) = claimed_buckets.insert(claimed.bucket, claimed) {
+            replaced.stop.cancel();
         }
     }
 
@@ -224,17 +224,17 @@ impl ClaimedBucket {
             bucket,
             subscription: Arc::clone(&session.subscription),
             draining: draining.child_token(),
-            stop: session.over.child_token(),
-            queues: AtomicUsize::new(0),
+            stop: session.closed.child_token(),
+            running_queues: AtomicUsize::new(0),
         }
     }
 
     /// Returns whether this core processes no events of the bucket now: no Ingestor's queue runs.
     pub(super) fn is_idle(&self) -> bool {
-        self.queues.load(Ordering::SeqCst) == 0
+        self.running_queues.load(Ordering::SeqCst) == 0
     }
 
-    fn is_open(&self) -> bool {
+    fn accepts_queues(&self) -> bool {
         !self.draining.is_cancelled() && !self.stop.is_cancelled()
     }
 }
@@ -251,12 +251,12 @@ impl QueuePermit {
     pub(super) fn begin(shared: &Arc<Shared>, claimed: Arc<ClaimedBucket>) -> Option<Self> {
         // The queue is counted before the bucket is checked. So the task that drains the bucket sees this
         // queue, or this queue sees that the bucket drains.
-        claimed.queues.fetch_add(1, Ordering::SeqCst);
+        claimed.running_queues.fetch_add(1, Ordering::SeqCst);
         let permit = Self {
             shared: Arc::clone(shared),
             claimed,
         };
-        permit.claimed.is_open().then_some(permit)
+        permit.claimed.accepts_queues().then_some(permit)
     }
 
     pub(super) const fn claimed(&self) -> &Arc<ClaimedBucket> {
@@ -266,8 +266,8 @@ impl QueuePermit {
 
 impl Drop for QueuePermit {
     fn drop(&mut self) {
-        let last = self.claimed.queues.fetch_sub(1, Ordering::SeqCst) == 1;
-        if last && self.claimed.draining.is_cancelled() {
+        let was_last = self.claimed.running_queues.fetch_sub(1, Ordering::SeqCst) == 1;
+        if was_last && self.claimed.draining.is_cancelled() {
             self.shared.on_queues_ended(&self.claimed);
         }
     }
@@ -277,7 +277,7 @@ impl Drop for QueuePermit {
 #[derive(Debug)]
 pub(super) struct Logs {
     by_id: RwLock<BTreeMap<LogId, Arc<Log>>>,
-    began: Instant,
+    started_at: Instant,
     /// Journals that this core doesn't use any more, since their gateways have left. They may come back.
     left: Mutex<BTreeMap<LogId, DetachedLog>>,
 }
@@ -286,7 +286,7 @@ impl Logs {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             by_id: RwLock::default(),
-            began: now,
+            started_at: now,
             left: Mutex::default(),
         }
     }
@@ -303,7 +303,9 @@ impl Logs {
         let by_id = self.by_id.read();
         let left = self.left.lock();
         let is_away = |log: &LogId| {
-            let left = left.get(log).map_or(self.began, |left| left.at);
+            let left = left
+                .get(log)
+                .map_or(self.started_at, |left| left.detached_at);
             !by_id.contains_key(log) && now.saturating_duration_since(left) < GONE_AFTER
         };
         let none = !needed.iter().any(is_away);
@@ -330,7 +332,7 @@ impl Logs {
         let mut by_id = self.by_id.write();
         let taken = by_id.remove(&log)?;
         let mut left = self.left.lock();
-        left.retain(|_, left| now.saturating_duration_since(left.at) < GONE_AFTER);
+        left.retain(|_, left| now.saturating_duration_since(left.detached_at) < GONE_AFTER);
         left.insert(log, DetachedLog::from_log(&taken, now));
         Some(taken)
     }

@@ -25,7 +25,7 @@ const END_TO_END: &[f64] = &[
 #[derive(Clone, Debug)]
 pub struct Metrics {
     items: IntCounterVec,
-    calls: IntCounterVec,
+    api_calls: IntCounterVec,
     holds: IntCounterVec,
     /// Number of Ingestors whose writes wait after failures.
     pub held: IntGauge,
@@ -79,7 +79,7 @@ impl Metrics {
                 "Items by the end they came to.",
                 "end",
             )?,
-            calls: add.put(IntCounterVec::new(calls, &["verb", "outcome"])?)?,
+            api_calls: add.put(IntCounterVec::new(calls, &["verb", "outcome"])?)?,
             holds: add.counters("engine_holds_total", "Holds begun, by reason.", "reason")?,
             held: add.gauge(
                 "engine_held_ingestors",
@@ -142,7 +142,7 @@ impl Metrics {
             metrics.holds.with_label_values(&[reason.as_str()]);
         }
         for verb in Verb::ALL {
-            metrics.calls.with_label_values(&[verb.as_str(), "ok"]);
+            metrics.api_calls.with_label_values(&[verb.as_str(), "ok"]);
         }
         Ok(metrics)
     }
@@ -163,8 +163,8 @@ impl Metrics {
     }
 
     /// Counts a call to the API by its outcome.
-    pub fn called<T>(&self, verb: Verb, outcome: &Result<T, Failure>) {
-        let outcome = match outcome {
+    pub fn called<T>(&self, verb: Verb, result: &Result<T, Failure>) {
+        let result = match result {
             Ok(_) => "ok",
             Err(failure) => match failure.cause.code() {
                 Some(409) => "conflict",
@@ -174,8 +174,8 @@ impl Metrics {
                 None => "unanswered",
             },
         };
-        self.calls
-            .with_label_values(&[verb.as_str(), outcome])
+        self.api_calls
+            .with_label_values(&[verb.as_str(), result])
             .inc();
     }
 

@@ -29,7 +29,7 @@ use self::work::{BucketState, Buckets, ClaimState, Releasing};
 
 /// How long the release of a bucket waits for a journal that can't be reached. Events whose outcomes aren't stored
 /// there by then stay in the journal for the bucket's next owner.
-const RELEASE_PATIENCE: Duration = Duration::from_secs(1);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Report of the code that processes events to the `coordination` crate, which decides who owns which bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,12 +69,12 @@ pub(super) enum Action {
 #[derive(Debug, Default)]
 pub(super) struct Owned {
     holder: Option<Holder>,
-    work: Buckets,
+    buckets: Buckets,
     /// Journals with an open subscription, each with that subscription's number.
-    open: BTreeMap<LogId, u64>,
-    opened: u64,
+    sessions: BTreeMap<LogId, u64>,
+    last_session: u64,
     /// Number of times that this core has begun to work on a bucket, over all buckets.
-    begun: u64,
+    last_serial: u64,
     outbox: VecDeque<Notice>,
 }
 
@@ -108,10 +108,11 @@ impl Owned {
     pub(super) fn set_holder(&mut self, holder: Option<Holder>) -> Vec<Action> {
         self.holder = holder;
         self.outbox.clear();
-        let work = std::mem::take(&mut *self.work);
-        self.open.clear();
-        work.into_iter()
-            .flat_map(|(bucket, work)| work.stop_actions(bucket))
+        let state = std::mem::take(&mut *self.buckets);
+        self.sessions.clear();
+        state
+            .into_iter()
+            .flat_map(|(bucket, state)| state.stop_actions(bucket))
             .collect()
     }
 
@@ -122,9 +123,9 @@ impl Owned {
             return Vec::new();
         }
         let mut actions = Vec::new();
-        if let Some(work) = self.work.get_mut(&bucket) {
-            if work.releasing.is_none() {
-                work.raise_epoch(epoch);
+        if let Some(state) = self.buckets.get_mut(&bucket) {
+            if state.releasing.is_none() {
+                state.raise_epoch(epoch);
                 return actions;
             }
             // The bucket is claimed anew, so that the log names its Ingestors anew: queues that
@@ -132,28 +133,26 @@ impl Owned {
             actions = self.drop_bucket(bucket);
         }
         self.withdraw_released(bucket);
-        self.begun += 1;
-        self.work
-            .insert(bucket, BucketState::new(epoch, self.begun));
+        self.last_serial += 1;
+        self.buckets
+            .insert(bucket, BucketState::new(epoch, self.last_serial));
         actions
     }
 
     /// Begins to release a bucket. A bucket without work is reported as released at once. If its release is under
     /// way already, this call changes nothing, and there is only one report.
     pub(super) fn release(&mut self, bucket: Bucket, epoch: Epoch, now: Instant) -> Vec<Action> {
-        let Some(work) = self.work.get_mut(&bucket) else {
+        let Some(state) = self.buckets.get_mut(&bucket) else {
             self.withdraw_released(bucket);
             self.outbox.push_back(Notice::Released { bucket, epoch });
             return Vec::new();
         };
-        if work.releasing.is_some() {
+        if state.releasing.is_some() {
             return Vec::new();
         }
-        work.releasing = Some(Releasing { epoch, since: now });
-        let worked_on = work.claims.iter().filter(|(_, it)| it.is_worked_on());
-        let mut actions: Vec<Action> = worked_on
-            .map(|(log, _)| Action::Drain(*log, bucket))
-            .collect();
+        state.releasing = Some(Releasing { epoch, since: now });
+        let active = state.claims.iter().filter(|(_, claim)| claim.is_active());
+        let mut actions: Vec<Action> = active.map(|(log, _)| Action::Drain(*log, bucket)).collect();
         actions.extend(self.finish_release_if_idle(bucket));
         actions
     }
@@ -161,8 +160,9 @@ impl Owned {
     /// Abandons a bucket without waiting for writes under way.
     pub(super) fn drop_bucket(&mut self, bucket: Bucket) -> Vec<Action> {
         self.withdraw_released(bucket);
-        let work = self.work.remove(&bucket);
-        work.map(|work| work.stop_actions(bucket).collect())
+        let state = self.buckets.remove(&bucket);
+        state
+            .map(|state| state.stop_actions(bucket).collect())
             .unwrap_or_default()
     }
 
@@ -177,24 +177,24 @@ impl Owned {
 
     /// Records that a subscription to a journal is open, and returns its number.
     pub(super) fn open_session(&mut self, log: LogId) -> u64 {
-        self.opened += 1;
-        self.open.insert(log, self.opened);
-        self.opened
+        self.last_session += 1;
+        self.sessions.insert(log, self.last_session);
+        self.last_session
     }
 
     /// Records that a subscription to a journal is over. Does nothing if the journal has a newer one.
     pub(super) fn close_session(&mut self, log: LogId, session: u64) -> Vec<Action> {
-        if self.open.get(&log) != Some(&session) {
+        if self.sessions.get(&log) != Some(&session) {
             return Vec::new();
         }
-        self.open.remove(&log);
+        self.sessions.remove(&log);
         let mut actions = Vec::new();
-        let buckets: Vec<Bucket> = self.work.keys().copied().collect();
+        let buckets: Vec<Bucket> = self.buckets.keys().copied().collect();
         for bucket in buckets {
-            let Some(work) = self.work.get_mut(&bucket) else {
+            let Some(state) = self.buckets.get_mut(&bucket) else {
                 continue;
             };
-            if work.claims.remove(&log).is_some() {
+            if state.claims.remove(&log).is_some() {
                 actions.push(Action::Stop(log, bucket));
                 actions.extend(self.finish_release_if_idle(bucket));
             }
@@ -205,21 +205,25 @@ impl Owned {
     /// Returns the buckets whose events this core must still ask the journal for. The caller asks for all of them
     /// in one call, and passes the answer to [`Owned::on_claims_answered`] before it calls this again.
     pub(super) fn take_pending_claims(&mut self, log: LogId, session: u64) -> Vec<Claim> {
-        if self.open.get(&log) != Some(&session) {
+        if self.sessions.get(&log) != Some(&session) {
             return Vec::new();
         }
         let mut claims = Vec::new();
-        let working = self.work.iter_mut();
-        for (bucket, work) in working.filter(|(_, work)| work.releasing.is_none()) {
-            let epoch = work.epoch;
-            let before = match work.claims.get(&log) {
+        let owned = self.buckets.iter_mut();
+        for (bucket, state) in owned.filter(|(_, state)| state.releasing.is_none()) {
+            let epoch = state.epoch;
+            let previous = match state.claims.get(&log) {
                 None => None,
-                Some(ClaimState::At(at)) if *at < epoch => Some(*at),
-                Some(ClaimState::At(_) | ClaimState::Asked { .. } | ClaimState::Refused) => {
+                Some(ClaimState::Accepted(accepted)) if *accepted < epoch => Some(*accepted),
+                Some(
+                    ClaimState::Accepted(_) | ClaimState::Pending { .. } | ClaimState::Refused,
+                ) => {
                     continue;
                 }
             };
-            work.claims.insert(log, ClaimState::Asked { epoch, before });
+            state
+                .claims
+                .insert(log, ClaimState::Pending { epoch, previous });
             claims.push(Claim {
                 bucket: *bucket,
                 epoch: Some(epoch),
@@ -237,7 +241,7 @@ impl Owned {
         claims: &[Claim],
         refused: Option<&[Fenced]>,
     ) -> Vec<Action> {
-        if self.open.get(&log) != Some(&session) {
+        if self.sessions.get(&log) != Some(&session) {
             return Vec::new();
         }
         let refusals: BTreeMap<Bucket, &Fenced> = refused
@@ -253,12 +257,14 @@ impl Owned {
                 actions.extend(self.finish_release_if_idle(bucket));
                 continue;
             };
-            if let Some(before) = self.pending_claim(log, claim)
-                && let Some(work) = self.work.get_mut(&bucket)
+            if let Some(previous) = self.pending_claim(log, claim)
+                && let Some(state) = self.buckets.get_mut(&bucket)
             {
-                match before {
-                    Some(before) => drop(work.claims.insert(log, ClaimState::At(before))),
-                    None => drop(work.claims.remove(&log)),
+                match previous {
+                    Some(previous) => {
+                        drop(state.claims.insert(log, ClaimState::Accepted(previous)))
+                    }
+                    None => drop(state.claims.remove(&log)),
                 }
                 actions.extend(self.on_fenced(log, fenced).actions);
             }
@@ -273,27 +279,34 @@ impl Owned {
         reason = "not asked; asked for the first time; to rise"
     )]
     fn pending_claim(&self, log: LogId, claim: &Claim) -> Option<Option<Epoch>> {
-        match self.work.get(&claim.bucket)?.claims.get(&log)? {
-            ClaimState::Asked { epoch, before } if Some(*epoch) == claim.epoch => Some(*before),
-            ClaimState::Asked { .. } | ClaimState::At(_) | ClaimState::Refused => None,
+        match self.buckets.get(&claim.bucket)?.claims.get(&log)? {
+            ClaimState::Pending { epoch, previous } if Some(*epoch) == claim.epoch => {
+                Some(*previous)
+            }
+            ClaimState::Pending { .. } | ClaimState::Accepted(_) | ClaimState::Refused => None,
         }
     }
 
-    fn on_claim_not_refused(&mut self, log: LogId, claim: &Claim, done: bool) -> Option<Action> {
+    fn on_claim_not_refused(
+        &mut self,
+        log: LogId,
+        claim: &Claim,
+        is_confirmed: bool,
+    ) -> Option<Action> {
         let bucket = claim.bucket;
-        let Some(before) = self.pending_claim(log, claim) else {
+        let Some(previous) = self.pending_claim(log, claim) else {
             // The bucket was dropped meanwhile. If it is owned again by now, it is claimed again.
             return Some(Action::Stop(log, bucket));
         };
-        let work = self.work.get_mut(&bucket)?;
-        let at = if done { claim.epoch } else { before };
-        let wanted = work.releasing.is_none() || before.is_some();
-        let Some(at) = at.filter(|_| wanted) else {
-            work.claims.remove(&log);
+        let state = self.buckets.get_mut(&bucket)?;
+        let epoch = if is_confirmed { claim.epoch } else { previous };
+        let is_wanted = state.releasing.is_none() || previous.is_some();
+        let Some(epoch) = epoch.filter(|_| is_wanted) else {
+            state.claims.remove(&log);
             return Some(Action::Stop(log, bucket));
         };
-        work.claims.insert(log, ClaimState::At(at));
-        before.is_none().then_some(Action::Begin(log, bucket))
+        state.claims.insert(log, ClaimState::Accepted(epoch));
+        previous.is_none().then_some(Action::Begin(log, bucket))
     }
 
     /// Processes a journal's refusal of a claim or a commit. `fenced` names the owner that the journal has accepted
@@ -301,27 +314,28 @@ impl Owned {
     pub(super) fn on_fenced(&mut self, log: LogId, fenced: &Fenced) -> ClaimRejection {
         let bucket = fenced.bucket;
         let is_superseded = self.note_stored_owner(bucket, fenced.epoch, &fenced.holder);
-        let Some(work) = self.work.get_mut(&bucket) else {
+        let Some(state) = self.buckets.get_mut(&bucket) else {
             return ClaimRejection::default();
         };
-        let at = work.claims.get(&log).copied();
-        let worked_on = at.is_some_and(ClaimState::is_worked_on);
-        let next = match at {
-            _ if is_superseded && work.releasing.is_none() => Some(ClaimState::Refused),
+        let claim = state.claims.get(&log).copied();
+        let was_active = claim.is_some_and(ClaimState::is_active);
+        let next_claim = match claim {
+            _ if is_superseded && state.releasing.is_none() => Some(ClaimState::Refused),
             // The refusal is older than the first claim of the bucket, which is still under way and
             // is waited for. A claim that raises the epoch is not: the work under the epoch before
             // is stopped below, and that release reaches the log after the claim and undoes it, so
             // the claim is made again.
-            Some(ClaimState::Asked { before: None, .. }) if work.releasing.is_none() => at,
+            Some(ClaimState::Pending { previous: None, .. }) if state.releasing.is_none() => claim,
             // The log doesn't serve the bucket, whatever the reason; it is claimed again.
-            Some(ClaimState::At(_) | ClaimState::Refused | ClaimState::Asked { .. }) | None => None,
+            Some(ClaimState::Accepted(_) | ClaimState::Refused | ClaimState::Pending { .. })
+            | None => None,
         };
-        match next {
-            Some(next) => drop(work.claims.insert(log, next)),
-            None => drop(work.claims.remove(&log)),
+        match next_claim {
+            Some(next_claim) => drop(state.claims.insert(log, next_claim)),
+            None => drop(state.claims.remove(&log)),
         }
         let mut actions = Vec::new();
-        if worked_on {
+        if was_active {
             actions.push(Action::Stop(log, bucket));
         }
         actions.extend(self.finish_release_if_idle(bucket));
@@ -329,8 +343,8 @@ impl Owned {
             actions,
             is_superseded,
             is_unexplained: !is_superseded
-                && next.is_none()
-                && matches!(at, Some(ClaimState::At(_))),
+                && next_claim.is_none()
+                && matches!(claim, Some(ClaimState::Accepted(_))),
         }
     }
 
@@ -345,8 +359,8 @@ impl Owned {
         if !self.is_superseded_by(bucket, epoch, holder) {
             return false;
         }
-        if let Some(work) = self.work.get_mut(&bucket)
-            && work.should_report_rival(epoch, holder)
+        if let Some(state) = self.buckets.get_mut(&bucket)
+            && state.should_report_rival(epoch, holder)
         {
             let holder = holder.clone();
             self.outbox.push_back(Notice::Fenced {
@@ -361,9 +375,9 @@ impl Owned {
     /// Returns whether an owner of a bucket supersedes this core: with a higher epoch, or with the same one and
     /// another name.
     fn is_superseded_by(&self, bucket: Bucket, epoch: Epoch, holder: &Holder) -> bool {
-        self.work.get(&bucket).is_some_and(|work| {
-            let other = self.holder.as_ref() != Some(holder);
-            epoch > work.epoch || (epoch == work.epoch && other)
+        self.buckets.get(&bucket).is_some_and(|state| {
+            let is_other_core = self.holder.as_ref() != Some(holder);
+            epoch > state.epoch || (epoch == state.epoch && is_other_core)
         })
     }
 
@@ -371,10 +385,10 @@ impl Owned {
 
     /// Records that this core has stopped processing the bucket's events from this journal.
     pub(super) fn on_queues_ended(&mut self, log: LogId, bucket: Bucket) -> Vec<Action> {
-        let Some(work) = self.work.get_mut(&bucket) else {
+        let Some(state) = self.buckets.get_mut(&bucket) else {
             return Vec::new();
         };
-        if work.releasing.is_none() || work.claims.remove(&log).is_none() {
+        if state.releasing.is_none() || state.claims.remove(&log).is_none() {
             return Vec::new();
         }
         let mut actions = vec![Action::Stop(log, bucket)];
@@ -384,28 +398,28 @@ impl Owned {
 
     /// Returns whether this core is releasing any bucket.
     pub(super) fn is_releasing(&self) -> bool {
-        self.work.values().any(|work| work.releasing.is_some())
+        self.buckets.values().any(|state| state.releasing.is_some())
     }
 
-    /// Releases buckets that have waited for [`RELEASE_PATIENCE`] until unreachable journals store what became of events.
+    /// Releases buckets that have waited for [`RELEASE_TIMEOUT`] until unreachable journals store what became of events.
     /// Returns the steps to take, and for each such journal how many buckets no longer wait for it.
     pub(super) fn expire_releases(
         &mut self,
         now: Instant,
-        unreachable: impl Fn(LogId) -> bool,
+        is_unreachable: impl Fn(LogId) -> bool,
     ) -> (Vec<Action>, BTreeMap<LogId, usize>) {
         let (mut actions, mut given_up) = (Vec::new(), BTreeMap::new());
-        let late: Vec<(LogId, Bucket)> = self
-            .work
+        let overdue: Vec<(LogId, Bucket)> = self
+            .buckets
             .iter()
-            .filter(|(_, work)| {
-                let since = work.releasing.map(|releasing| releasing.since);
-                since.is_some_and(|since| now.saturating_duration_since(since) >= RELEASE_PATIENCE)
+            .filter(|(_, state)| {
+                let since = state.releasing.map(|releasing| releasing.since);
+                since.is_some_and(|since| now.saturating_duration_since(since) >= RELEASE_TIMEOUT)
             })
-            .flat_map(|(bucket, work)| work.claims.keys().map(|log| (*log, *bucket)))
-            .filter(|(log, _)| unreachable(*log))
+            .flat_map(|(bucket, state)| state.claims.keys().map(|log| (*log, *bucket)))
+            .filter(|(log, _)| is_unreachable(*log))
             .collect();
-        for (log, bucket) in late {
+        for (log, bucket) in overdue {
             *given_up.entry(log).or_default() += 1;
             actions.extend(self.on_queues_ended(log, bucket));
         }
@@ -414,11 +428,11 @@ impl Owned {
 
     /// Reports that this core has released the bucket, if it processes none of the bucket's events any more.
     fn finish_release_if_idle(&mut self, bucket: Bucket) -> Vec<Action> {
-        let Some(work) = self.work.get(&bucket) else {
+        let Some(state) = self.buckets.get(&bucket) else {
             return Vec::new();
         };
-        let busy = work.claims.values().any(|it| it.is_worked_on());
-        let Some(releasing) = work.releasing.filter(|_| !busy) else {
+        let is_active = state.claims.values().any(|claim| claim.is_active());
+        let Some(releasing) = state.releasing.filter(|_| !is_active) else {
             return Vec::new();
         };
         let actions = self.drop_bucket(bucket);
@@ -431,13 +445,13 @@ impl Owned {
 
     /// Returns the epoch for writes of the bucket's Ingestors; `None`: no write may begin.
     pub(super) fn epoch(&self, bucket: Bucket) -> Option<Epoch> {
-        self.work.get(&bucket).and_then(BucketState::write_epoch)
+        self.buckets.get(&bucket).and_then(BucketState::write_epoch)
     }
 
     /// Returns the current period of ownership of each bucket for which writes may begin. The map is reused until a
     /// bucket may have changed.
     pub(super) fn tenures(&mut self) -> Arc<BTreeMap<Bucket, Tenure>> {
-        self.work.tenures()
+        self.buckets.tenures()
     }
 
     /// Queues a report of the owned buckets' loads. It replaces an earlier one that wasn't sent yet.

@@ -33,7 +33,7 @@ impl Shared {
     fn update_owned(&self, change: impl FnOnce(&mut Owned) -> Vec<Action>) {
         self.with_owned(|owned| {
             let actions = change(owned);
-            self.carry_out(owned, actions);
+            self.execute(owned, actions);
         });
     }
 
@@ -42,23 +42,23 @@ impl Shared {
         let mut owned = self.owned.lock();
         let result = change(&mut owned);
         if owned.has_notice() {
-            self.notices.notify_one();
+            self.notice_queued.notify_one();
         }
         result
     }
 
-    fn carry_out(&self, owned: &mut Owned, actions: Vec<Action>) {
+    fn execute(&self, owned: &mut Owned, actions: Vec<Action>) {
         let mut actions = VecDeque::from(actions);
-        let mut let_go: BTreeMap<LogId, Vec<Bucket>> = BTreeMap::new();
-        while let Some(act) = actions.pop_front() {
+        let mut released: BTreeMap<LogId, Vec<Bucket>> = BTreeMap::new();
+        while let Some(action) = actions.pop_front() {
             let (Action::Begin(id, bucket) | Action::Drain(id, bucket) | Action::Stop(id, bucket)) =
-                act;
+                action;
             let Some(log) = self.logs.get(id) else {
                 // The log is detached, and its queues have ended with it.
                 actions.extend(owned.on_queues_ended(id, bucket));
                 continue;
             };
-            match act {
+            match action {
                 Action::Begin(..) => {
                     if let Some(session) = log.session() {
                         let claimed = ClaimedBucket::new(&log, bucket, &session, &self.draining);
@@ -78,11 +78,11 @@ impl Shared {
                     if let Some(claimed) = log.remove_claimed(bucket) {
                         claimed.stop.cancel();
                     }
-                    let_go.entry(id).or_default().push(bucket);
+                    released.entry(id).or_default().push(bucket);
                 }
             }
         }
-        for (log, buckets) in let_go {
+        for (log, buckets) in released {
             if let Some(session) = self.logs.get(log).and_then(|log| log.session()) {
                 session.subscription.release(&buckets);
             }
@@ -91,7 +91,7 @@ impl Shared {
 
     fn wake_logs(&self) {
         for log in self.logs.all() {
-            log.wake.notify_one();
+            log.claims_changed.notify_one();
         }
     }
 
@@ -101,7 +101,7 @@ impl Shared {
         self.update_owned(|owned| owned.set_holder(holder));
         for log in self.logs.all() {
             if let Some(session) = log.session() {
-                session.over.cancel();
+                session.closed.cancel();
             }
         }
         self.wake_logs();
@@ -117,7 +117,7 @@ impl Shared {
         self.update_each(buckets, |owned, (bucket, epoch)| {
             owned.release(bucket, epoch, now)
         });
-        self.releasing.notify_one();
+        self.release_started.notify_one();
     }
 
     pub(super) fn drop_buckets(&self, buckets: &[Bucket]) {
@@ -152,7 +152,7 @@ impl Shared {
         open: impl FnOnce(u64) -> Session,
     ) -> Option<Session> {
         let mut owned = self.owned.lock();
-        if owned.holder() != Some(holder) || log.gone.is_cancelled() {
+        if owned.holder() != Some(holder) || log.detached.is_cancelled() {
             return None;
         }
         let session = open(owned.open_session(log.id));
@@ -165,7 +165,7 @@ impl Shared {
         let session = {
             // The lock is held, so that no subscription of the log is opened from here on.
             let _owned = self.owned.lock();
-            log.gone.cancel();
+            log.detached.cancel();
             log.session()
         };
         if let Some(session) = session {
@@ -174,7 +174,7 @@ impl Shared {
     }
 
     pub(super) fn close_session(&self, log: &Log, session: &Session) {
-        session.over.cancel();
+        session.closed.cancel();
         self.update_owned(|owned| owned.close_session(log.id, session.number));
         log.set_session(None);
         log.stop_all_buckets();
@@ -210,7 +210,7 @@ impl Shared {
         self.metrics.fenced.inc();
         let (is_superseded, is_unexplained) = self.with_owned(|owned| {
             let rejection = owned.on_fenced(log.id, fenced);
-            self.carry_out(owned, rejection.actions);
+            self.execute(owned, rejection.actions);
             (rejection.is_superseded, rejection.is_unexplained)
         });
         if is_superseded {
@@ -219,7 +219,7 @@ impl Shared {
         if is_unexplained {
             log.delay_next_claim();
         }
-        log.wake.notify_one();
+        log.claims_changed.notify_one();
     }
 
     /// Returns whether the owner that an Ingestor's status names is newer than this core's ownership of the bucket,
@@ -233,8 +233,8 @@ impl Shared {
         let (log, bucket) = (claimed.log.id, claimed.bucket);
         self.update_owned(|owned| {
             let current = claimed.log.claimed(bucket);
-            let same = current.is_some_and(|current| Arc::ptr_eq(&current, claimed));
-            if same && claimed.is_idle() {
+            let is_current = current.is_some_and(|current| Arc::ptr_eq(&current, claimed));
+            if is_current && claimed.is_idle() {
                 owned.on_queues_ended(log, bucket)
             } else {
                 Vec::new()
@@ -246,14 +246,14 @@ impl Shared {
     /// still being released.
     pub(super) fn expire_releases(&self) -> bool {
         let now = self.clock.instant();
-        let silent = |log: &Log| log.silent_for(now) >= UNRESPONSIVE_AFTER;
-        let unreachable = |log| {
+        let is_silent = |log: &Log| log.silent_for(now) >= UNRESPONSIVE_AFTER;
+        let is_unreachable = |log| {
             let log = self.logs.get(log);
-            log.is_none_or(|log| log.is_unreachable() || silent(&log))
+            log.is_none_or(|log| log.is_unreachable() || is_silent(&log))
         };
         let given_up = self.with_owned(|owned| {
-            let (actions, given_up) = owned.expire_releases(now, unreachable);
-            self.carry_out(owned, actions);
+            let (actions, given_up) = owned.expire_releases(now, is_unreachable);
+            self.execute(owned, actions);
             given_up
         });
         for (log, buckets) in given_up {
@@ -304,7 +304,7 @@ impl Shared {
         if log.queues.is_local() {
             self.stop.cancel();
         } else if let Some(session) = log.session() {
-            session.over.cancel();
+            session.closed.cancel();
         }
     }
 
@@ -337,12 +337,15 @@ impl Shared {
     /// say.
     pub(super) fn missing_gateways(&self) -> Vec<Missing> {
         let all = self.ingestors.all();
-        missing(all.iter().filter_map(|(_, one)| one.status.as_ref()))
+        missing(
+            all.iter()
+                .filter_map(|(_, ingestor)| ingestor.status.as_ref()),
+        )
     }
 
     /// Counts finished events of a bucket, from which its load is measured.
     pub(super) fn count_finished(&self, bucket: Bucket, events: usize) {
-        if let Some(count) = self.ended.get(usize::from(bucket.0)) {
+        if let Some(count) = self.finished_by_bucket.get(usize::from(bucket.0)) {
             let events = u64::try_from(events).unwrap_or(u64::MAX);
             count.fetch_add(events, Ordering::Relaxed);
         }
@@ -351,12 +354,12 @@ impl Shared {
 
 /// Sends reports to the `coordination` crate, such as that a bucket was released. Several go in one message, but
 /// only once the channel has room: until then, a report that has become wrong can still be withdrawn.
-pub(super) async fn forward_notices(shared: Arc<Shared>, to: mpsc::Sender<Vec<Notice>>) {
-    while let Ok(room) = to.reserve().await {
+pub(super) async fn forward_notices(shared: Arc<Shared>, sender: mpsc::Sender<Vec<Notice>>) {
+    while let Ok(permit) = sender.reserve().await {
         while !shared.owned.lock().has_notice() {
-            shared.notices.notified().await;
+            shared.notice_queued.notified().await;
         }
         let mut owned = shared.owned.lock();
-        room.send(std::iter::from_fn(|| owned.pop_notice()).collect());
+        permit.send(std::iter::from_fn(|| owned.pop_notice()).collect());
     }
 }

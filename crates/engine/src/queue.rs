@@ -82,7 +82,7 @@ pub struct Window {
     /// Names of the Observations that can be written now, those with the oldest events first.
     ready: BTreeSet<WriteOrder>,
     /// Names of the Observations that must not be written yet, each with the time from which on they may.
-    asleep: BTreeSet<(Instant, Arc<str>)>,
+    delayed: BTreeSet<(Instant, Arc<str>)>,
     /// Outcomes of finished events that the method `ended` hasn't returned yet.
     ended: Vec<Ended>,
     skipped: Skipped,
@@ -97,13 +97,13 @@ struct Lane {
     waiting: VecDeque<Work>,
     state: LaneState,
     /// True if events are written one by one, since the API server refused several at once, and any may be why.
-    singly: bool,
+    one_by_one: bool,
     /// True if the next write waits only so that it can include more events. It may then begin early.
-    gathers: bool,
+    is_gathering: bool,
     /// Position of an event that the API server refused, so that it became a dead letter. Later events for the same
     /// Observation wait until the journal has stored this. The Observation names only the last event that it
     /// counts, so it would otherwise seem to count the refused one, too.
-    behind: Option<Position>,
+    blocked_by: Option<Position>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -111,9 +111,9 @@ enum LaneState {
     #[default]
     Ready,
     InFlight,
-    Asleep(Instant),
-    /// The events wait until the journal has stored an earlier one as a dead letter: see [`Lane::behind`].
-    Behind,
+    Delayed(Instant),
+    /// The events wait until the journal has stored an earlier one as a dead letter: see [`Lane::blocked_by`].
+    Blocked,
 }
 
 impl Window {
@@ -131,15 +131,15 @@ impl Window {
         if self.records.contains_key(&position) || self.skipped.skips(position, &verdicts) {
             return;
         }
-        let mut open = OpenRecord::new(record, bytes);
+        let mut pending = OpenRecord::new(record, bytes);
         let is_rewritten = names::is_rewritten(&record.event);
         for verdict in verdicts {
             match verdict {
-                Verdict::Filtered { .. } => open.items.filtered += 1,
-                Verdict::Dead(letter) => open.add_dead_letter(letter),
+                Verdict::Filtered { .. } => pending.items.filtered += 1,
+                Verdict::Dead(letter) => pending.add_dead_letter(letter),
                 Verdict::Write(item) => {
-                    open.writes += 1;
-                    open.waiting += 1;
+                    pending.writes += 1;
+                    pending.unfinished_writes += 1;
                     self.enqueue(Work {
                         id: ItemId {
                             record: record.id,
@@ -154,11 +154,11 @@ impl Window {
                 }
             }
         }
-        self.items += open.writes;
+        self.items += pending.writes;
         self.bytes += bytes;
-        let over = open.waiting == 0;
-        self.records.insert(position, open);
-        if over {
+        let is_finished = pending.unfinished_writes == 0;
+        self.records.insert(position, pending);
+        if is_finished {
             self.finish_record(position);
         }
     }
@@ -170,17 +170,17 @@ impl Window {
         if self.records.contains_key(&position) {
             return;
         }
-        let mut open = OpenRecord::new(record, 0);
-        open.items.deduplicated = u32::try_from(items).unwrap_or(u32::MAX);
-        self.records.insert(position, open);
+        let mut pending = OpenRecord::new(record, 0);
+        pending.items.deduplicated = u32::try_from(items).unwrap_or(u32::MAX);
+        self.records.insert(position, pending);
         self.finish_record(position);
     }
 
     /// Stores the idempotency key of the event's request, until the journal has the event's outcome. Another
     /// gateway may have accepted the same request, and the key shows that its event is a duplicate.
     pub fn keep_delivery(&mut self, position: Position, delivery: Delivery) {
-        if let Some(open) = self.records.get_mut(&position) {
-            open.delivery = Some(delivery);
+        if let Some(pending) = self.records.get_mut(&position) {
+            pending.delivery = Some(delivery);
         }
     }
 
@@ -200,15 +200,20 @@ impl Window {
         lane.waiting.push_back(work);
     }
 
-    /// Takes up to `most` waiting events that become the same Observation, to write them together. Chooses the
+    /// Takes up to `max_items` waiting events that become the same Observation, to write them together. Chooses the
     /// Observation with the lowest `rank`, and among equal ones the one that waits longest.
-    pub fn take(&mut self, now: Instant, most: usize, rank: impl Fn(&str) -> u32) -> Option<Batch> {
-        self.wake(now);
+    pub fn take(
+        &mut self,
+        now: Instant,
+        max_items: usize,
+        rank: impl Fn(&str) -> u32,
+    ) -> Option<Batch> {
+        self.wake_due(now);
         // With everything at rank 0, the usual case, the first is the one.
         let mut best: Option<(u32, &WriteOrder)> = None;
         for order in &self.ready {
             let rank = rank(&order.2);
-            if best.is_none_or(|(least, _)| rank < least) {
+            if best.is_none_or(|(lowest, _)| rank < lowest) {
                 best = Some((rank, order));
             }
             if rank == 0 {
@@ -219,22 +224,22 @@ impl Window {
         self.ready.remove(&order);
         let name = order.2;
         let lane = self.lanes.get_mut(&name)?;
-        let most = if lane.singly { 1 } else { most.max(1) };
+        let max_items = if lane.one_by_one { 1 } else { max_items.max(1) };
         let first = lane.waiting.front()?;
         let kind = mem::discriminant(&first.item.dedup);
         let home = Arc::clone(&first.home);
-        let same = |work: &&Work| {
-            let here = Arc::ptr_eq(&work.home, &home) || work.home == home;
-            here && mem::discriminant(&work.item.dedup) == kind
+        let is_same_kind = |work: &&Work| {
+            let is_same_home = Arc::ptr_eq(&work.home, &home) || work.home == home;
+            is_same_home && mem::discriminant(&work.item.dedup) == kind
         };
-        let behind = lane.behind;
-        let open = |work: &&Work| behind.is_none_or(|at| work.id.record.position <= at);
+        let blocked_by = lane.blocked_by;
+        let pending = |work: &&Work| blocked_by.is_none_or(|at| work.id.record.position <= at);
         let items: Vec<Work> = lane
             .waiting
             .iter()
-            .take(most)
-            .take_while(open)
-            .take_while(same)
+            .take(max_items)
+            .take_while(pending)
+            .take_while(is_same_kind)
             .cloned()
             .collect();
         lane.waiting.drain(..items.len());
@@ -243,11 +248,11 @@ impl Window {
         Some(Batch { name, items })
     }
 
-    fn wake(&mut self, now: Instant) {
-        while let Some((until, _)) = self.asleep.first()
+    fn wake_due(&mut self, now: Instant) {
+        while let Some((until, _)) = self.delayed.first()
             && *until <= now
         {
-            if let Some((_, name)) = self.asleep.pop_first() {
+            if let Some((_, name)) = self.delayed.pop_first() {
                 self.set_ready(&name);
             }
         }
@@ -258,26 +263,26 @@ impl Window {
     pub fn finished(&mut self, batch: Batch, ends: Vec<ItemEnd>, until: Option<Instant>) {
         self.in_flight = self.in_flight.saturating_sub(1);
         let Batch { name, mut items } = batch;
-        let (mut behind, written) = (None, !ends.is_empty());
-        let back = items.split_off(ends.len().min(items.len()));
+        let (mut blocked_by, has_progress) = (None, !ends.is_empty());
+        let unfinished = items.split_off(ends.len().min(items.len()));
         for (work, end) in items.into_iter().zip(ends) {
             let position = work.id.record.position;
-            let counts = matches!(work.item.dedup, DedupKind::Aggregate { .. });
-            if counts && matches!(end, ItemEnd::Dead(_)) {
-                behind = Some(position);
+            let is_aggregate = matches!(work.item.dedup, DedupKind::Aggregate { .. });
+            if is_aggregate && matches!(end, ItemEnd::Dead(_)) {
+                blocked_by = Some(position);
             }
             self.finish_item(position, &name, end);
         }
         if let Some(lane) = self.lanes.get_mut(&name) {
-            for work in back.into_iter().rev() {
+            for work in unfinished.into_iter().rev() {
                 lane.waiting.push_front(work);
             }
             lane.state = LaneState::Ready;
-            lane.gathers = written;
-            lane.behind = lane.behind.max(behind);
+            lane.is_gathering = has_progress;
+            lane.blocked_by = lane.blocked_by.max(blocked_by);
         }
         match until {
-            Some(until) => self.sleep(&name, until),
+            Some(until) => self.delay(&name, until),
             None => self.set_ready(&name),
         }
     }
@@ -285,7 +290,7 @@ impl Window {
     /// Makes each further write of this Observation include only one event, and not several together.
     pub fn singly(&mut self, name: &str) {
         if let Some(lane) = self.lanes.get_mut(name) {
-            lane.singly = true;
+            lane.one_by_one = true;
         }
     }
 
@@ -296,30 +301,30 @@ impl Window {
 
     /// Lets every Observation be written at once, even if it should wait after a failure or for more events.
     pub fn wake_all(&mut self) {
-        for (_, name) in mem::take(&mut self.asleep) {
+        for (_, name) in mem::take(&mut self.delayed) {
             self.set_ready(&name);
         }
     }
 
-    /// Ends the wait of Observations whose next write is only delayed to include more events. `enough` gets the
+    /// Ends the wait of Observations whose next write is only delayed to include more events. `is_enough` gets the
     /// number of events that an Observation has so far, and returns whether to write it now.
-    pub fn wake_gathered(&mut self, enough: impl Fn(usize) -> bool) {
+    pub fn wake_gathered(&mut self, is_enough: impl Fn(usize) -> bool) {
         let ready = |name: &str| {
             let lane = self.lanes.get(name);
-            lane.is_some_and(|lane| lane.gathers && enough(lane.waiting.len()))
+            lane.is_some_and(|lane| lane.is_gathering && is_enough(lane.waiting.len()))
         };
-        let asleep = self.asleep.iter();
-        let awake: Vec<_> = asleep.filter(|(_, name)| ready(name)).cloned().collect();
+        let delayed = self.delayed.iter();
+        let awake: Vec<_> = delayed.filter(|(_, name)| ready(name)).cloned().collect();
         for order in awake {
-            self.asleep.remove(&order);
+            self.delayed.remove(&order);
             self.set_ready(&order.1);
         }
     }
 
-    fn sleep(&mut self, name: &Arc<str>, until: Instant) {
+    fn delay(&mut self, name: &Arc<str>, until: Instant) {
         if let Some(lane) = self.lanes.get_mut(name) {
-            lane.state = LaneState::Asleep(until);
-            self.asleep.insert((until, Arc::clone(name)));
+            lane.state = LaneState::Delayed(until);
+            self.delayed.insert((until, Arc::clone(name)));
         }
     }
 
@@ -328,10 +333,12 @@ impl Window {
             return;
         };
         let first = lane.waiting.front().map(|work| work.id);
-        lane.state = match (first, lane.behind) {
-            (Some(first), Some(behind)) if first.record.position > behind => LaneState::Behind,
+        lane.state = match (first, lane.blocked_by) {
+            (Some(first), Some(blocked_by)) if first.record.position > blocked_by => {
+                LaneState::Blocked
+            }
             // An empty lane stays while later records have to wait for it.
-            (None, Some(_)) => LaneState::Behind,
+            (None, Some(_)) => LaneState::Blocked,
             (Some(_) | None, _) => LaneState::Ready,
         };
         match first {
@@ -339,32 +346,32 @@ impl Window {
                 let order = (id.record.position, id.index, Arc::clone(name));
                 self.ready.insert(order);
             }
-            None if lane.behind.is_none() => drop(self.lanes.remove(name)),
+            None if lane.blocked_by.is_none() => drop(self.lanes.remove(name)),
             Some(_) | None => {}
         }
     }
 
     fn finish_item(&mut self, position: Position, name: &Arc<str>, end: ItemEnd) {
-        let Some(open) = self.records.get_mut(&position) else {
+        let Some(pending) = self.records.get_mut(&position) else {
             return;
         };
-        open.waiting = open.waiting.saturating_sub(1);
+        pending.unfinished_writes = pending.unfinished_writes.saturating_sub(1);
         match end {
             ItemEnd::Observed => {
-                open.items.observed += 1;
-                open.observed = Some(Arc::clone(name));
+                pending.items.observed += 1;
+                pending.observation_name = Some(Arc::clone(name));
             }
-            ItemEnd::Deduplicated => open.items.deduplicated += 1,
-            ItemEnd::Dead(letter) => open.add_dead_letter(letter),
+            ItemEnd::Deduplicated => pending.items.deduplicated += 1,
+            ItemEnd::Dead(letter) => pending.add_dead_letter(letter),
         }
-        if open.waiting == 0 {
+        if pending.unfinished_writes == 0 {
             self.finish_record(position);
         }
     }
 
     fn finish_record(&mut self, position: Position) {
-        if let Some(open) = self.records.get_mut(&position) {
-            self.ended.push(open.take_outcome(position));
+        if let Some(pending) = self.records.get_mut(&position) {
+            self.ended.push(pending.take_outcome(position));
         }
     }
 
@@ -376,47 +383,50 @@ impl Window {
 
     /// Removes events whose outcomes the journal has stored. Later events that waited for that can be written now.
     pub fn committed(&mut self, ends: &[Ended]) {
-        let mut freed = BTreeSet::new();
+        let mut dead_lettered = BTreeSet::new();
         for end in ends {
             self.remove_record(end.position);
             // Only a dead-lettered record can have a lane behind it.
             if !end.letters.is_empty() {
-                freed.insert(end.position);
+                dead_lettered.insert(end.position);
             }
         }
-        if freed.is_empty() {
+        if dead_lettered.is_empty() {
             return;
         }
-        let is_free = |lane: &Lane| lane.behind.is_some_and(|at| freed.contains(&at));
-        let lanes = self.lanes.iter().filter(|(_, lane)| is_free(lane));
+        let is_unblocked = |lane: &Lane| {
+            lane.blocked_by
+                .is_some_and(|at| dead_lettered.contains(&at))
+        };
+        let lanes = self.lanes.iter().filter(|(_, lane)| is_unblocked(lane));
         let names: Vec<_> = lanes.map(|(name, _)| Arc::clone(name)).collect();
         for name in names {
             let Some(lane) = self.lanes.get_mut(&name) else {
                 continue;
             };
-            lane.behind = None;
-            if lane.state == LaneState::Behind {
+            lane.blocked_by = None;
+            if lane.state == LaneState::Blocked {
                 self.set_ready(&name);
             }
         }
     }
 
     fn remove_record(&mut self, position: Position) {
-        if let Some(open) = self.records.remove(&position) {
-            self.items = self.items.saturating_sub(open.writes);
-            self.bytes = self.bytes.saturating_sub(open.bytes);
+        if let Some(pending) = self.records.remove(&position) {
+            self.items = self.items.saturating_sub(pending.writes);
+            self.bytes = self.bytes.saturating_sub(pending.bytes);
         }
     }
 
     /// Returns when the next Observation that has to wait may be written.
     #[must_use]
     pub fn next_wake(&self) -> Option<Instant> {
-        self.asleep.first().map(|(until, _)| *until)
+        self.delayed.first().map(|(until, _)| *until)
     }
 
     /// Returns whether any Observation can be written now. Ends the waits that are over at `now`.
     pub fn has_ready(&mut self, now: Instant) -> bool {
-        self.wake(now);
+        self.wake_due(now);
         !self.ready.is_empty()
     }
 
@@ -436,7 +446,7 @@ impl Window {
     /// Returns the digest of the settings under which an event was accepted; `None`: it isn't being processed.
     #[must_use]
     pub fn spec(&self, position: Position) -> Option<SpecDigest> {
-        self.records.get(&position).map(|open| open.spec)
+        self.records.get(&position).map(|pending| pending.spec)
     }
 
     /// Returns the number of events that are being processed.

@@ -16,7 +16,7 @@ pub use FinishedRequests as Twins;
 
 /// Maximum number of finished requests that are remembered, to recognise copies that other gateways have accepted.
 /// They take some 7 MiB for all Ingestors together. The oldest is forgotten first.
-const MOST: usize = 65_536;
+const CAPACITY: usize = 65_536;
 
 /// Identity of the request that an event in a journal came with. Two gateways may each have accepted a copy of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl Delivery {
 /// The last requests whose events are finished. They show if another gateway has stored the same request.
 #[derive(Debug, Default)]
 pub struct FinishedRequests {
-    ended: HashMap<KeyHash, Acceptance>,
+    by_key: HashMap<KeyHash, Acceptance>,
     /// Idempotency keys of the finished requests that are remembered, the oldest first.
     order: VecDeque<KeyHash>,
 }
@@ -67,17 +67,17 @@ impl FinishedRequests {
     /// Remembers the request of a finished event, to recognise the same request in another gateway's journal.
     pub fn note(&mut self, delivery: &Delivery) {
         if self
-            .ended
+            .by_key
             .insert(delivery.key, delivery.acceptance)
             .is_some()
         {
             return;
         }
         self.order.push_back(delivery.key);
-        if self.order.len() > MOST
+        if self.order.len() > CAPACITY
             && let Some(oldest) = self.order.pop_front()
         {
-            self.ended.remove(&oldest);
+            self.by_key.remove(&oldest);
         }
     }
 
@@ -90,11 +90,11 @@ impl FinishedRequests {
             window,
             acceptance,
         } = delivery;
-        self.ended.get(key).is_some_and(|twin| {
-            let apart = twin.accepted_at.0.abs_diff(acceptance.accepted_at.0);
+        self.by_key.get(key).is_some_and(|twin| {
+            let millis_apart = twin.accepted_at.0.abs_diff(acceptance.accepted_at.0);
             twin.log != acceptance.log
                 && twin.payload == acceptance.payload
-                && u128::from(apart) < window.as_millis()
+                && u128::from(millis_apart) < window.as_millis()
         })
     }
 }
@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn the_oldest_are_forgotten() {
         let mut twins = FinishedRequests::default();
-        let most = u32::try_from(MOST).unwrap();
+        let most = u32::try_from(CAPACITY).unwrap();
         for key in 0..most {
             twins.note(&delivery(1, key, 1, 0));
         }
@@ -154,6 +154,9 @@ mod tests {
         twins.note(&delivery(1, most, 1, 0));
         assert!(!twins.has_twin_of(&delivery(2, 0, 1, 0)));
         assert!(twins.has_twin_of(&delivery(2, 1, 1, 0)));
-        assert_eq!((twins.ended.len(), twins.order.len()), (MOST, MOST));
+        assert_eq!(
+            (twins.by_key.len(), twins.order.len()),
+            (CAPACITY, CAPACITY)
+        );
     }
 }

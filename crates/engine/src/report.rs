@@ -49,7 +49,7 @@ use pacing::hold::backoff;
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 /// Added to the message about failed writes in an Ingestor's status, if so many events wait for these writes that
 /// the core reads no more. The Ingestor's other Observations then have to wait, too.
-const CROWDED: &str = "; because of them, all further events of the Ingestor wait";
+const CROWDED_SUFFIX: &str = "; because of them, all further events of the Ingestor wait";
 
 /// About the longest time between two checks of the Ingestors' statuses. They are checked even without a notice,
 /// since nothing announces new event counts and failed writes of Observations.
@@ -58,48 +58,48 @@ const CHECK_AT_LEAST_EVERY: Duration = Duration::from_secs(1);
 const COUNTERS_EVERY: Duration = Duration::from_secs(5);
 /// Of the status writes a second, about a quarter may be for Ingestors of which only the refused requests have
 /// changed. So somebody who sends bad requests to many endpoints doesn't delay other statuses.
-const REFUSALS: usize = 4;
+const REFUSALS_DIVISOR: usize = 4;
 /// Longest wait before a failed status write is tried again, unless this kind of failure has another limit.
-const LONGEST_WAIT: Duration = Duration::from_secs(30);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 /// History of the status writes for one Ingestor.
 #[derive(Debug, Default)]
 struct WriteHistory {
     /// When the Ingestor's status was last written, or the last attempt was made to write it.
-    tried: Option<Instant>,
-    counters_not_before: Option<Instant>,
-    not_before: Option<Instant>,
+    attempted_at: Option<Instant>,
+    next_counters_at: Option<Instant>,
+    next_attempt_at: Option<Instant>,
     failures: u32,
     /// Longest wait between two tries to write the status, which depends on why the last one failed. If the next
     /// one fails for a reason with another limit, the waits begin again with the shortest.
-    longest: Duration,
+    max_backoff: Duration,
 }
 
 /// Returns the longest wait before another try to write a status. For causes that end by themselves it is short, so
 /// that the status follows within moments of the recovery.
-fn longest_wait(failure: &Failure) -> Duration {
+fn max_backoff(failure: &Failure) -> Duration {
     match verdict(failure) {
         Verdict::HoldName(reason) | Verdict::HoldIngestor(reason) => reason.longest_wait(),
         Verdict::Look
         | Verdict::ReadAgain
         | Verdict::BeginAnew
         | Verdict::Dead(_)
-        | Verdict::AskPlain => LONGEST_WAIT,
+        | Verdict::AskPlain => MAX_BACKOFF,
     }
 }
 
 struct Reporter {
     shared: Arc<Shared>,
     context: Arc<Context>,
-    per_second: u32,
+    writes_per_second: u32,
     history: HashMap<IngestorUid, WriteHistory>,
     view: View,
     queue: WriteQueue,
-    exhausted: ExhaustedEpochs,
+    epoch_warnings: ExhaustedEpochs,
     events: Events,
     /// Ingestors whose status no core can write any more, since it names an owner with an epoch (number of the
     /// ownership) that no core can exceed. [`ExhaustedEpochs`] reports them.
-    stuck: BTreeSet<IngestorUid>,
+    exhausted_uids: BTreeSet<IngestorUid>,
     /// Last time at which this core wasn't allowed to write statuses; `None`: it always was.
     gate_shut_at: Option<Instant>,
     /// True if the API server drops the fields about missing gateways and refused requests, since its CRDs are of
@@ -130,49 +130,53 @@ struct PendingWrite {
 
 /// Writes the statuses of the owned Ingestors until the engine stops.
 pub(super) async fn run(shared: Arc<Shared>, context: Arc<Context>, per_second: u32) -> ! {
-    let mut specs = shared.ingestors.changes();
+    let mut ingestor_changes = shared.ingestors.changes();
     let mut reporter = Reporter {
         shared,
-        exhausted: ExhaustedEpochs::default(),
+        epoch_warnings: ExhaustedEpochs::default(),
         events: Events::new(context.client.clone(), context.pod_uid.clone()),
         context,
-        per_second: per_second.max(1),
+        writes_per_second: per_second.max(1),
         history: HashMap::new(),
         view: View::default(),
         queue: WriteQueue::default(),
-        stuck: BTreeSet::new(),
+        exhausted_uids: BTreeSet::new(),
         gate_shut_at: None,
         server_prunes_fields: false,
         missing: (BTreeSet::new(), None),
     };
     loop {
-        let mut facts = reporter.subscribe_to_gateways();
+        let mut gateway_changes = reporter.subscribe_to_gateways();
         reporter.write_due_statuses().await;
         tokio::time::sleep(CHECK_EVERY).await;
         tokio::select! {
             () = tokio::time::sleep(CHECK_AT_LEAST_EVERY) => {}
-            Ok(()) = specs.changed() => {}
-            () = any_changed(&mut facts) => {}
+            Ok(()) = ingestor_changes.changed() => {}
+            () = any_changed(&mut gateway_changes) => {}
         }
     }
 }
 
 /// Waits until one of the receivers reports a change; for ever if there is no receiver.
-async fn any_changed(all: &mut [watch::Receiver<u64>]) {
-    if all.is_empty() {
+async fn any_changed(receivers: &mut [watch::Receiver<u64>]) {
+    if receivers.is_empty() {
         return std::future::pending().await;
     }
-    select_all(all.iter_mut().map(|one| Box::pin(one.changed())))
-        .await
-        .0
-        .ok();
+    select_all(
+        receivers
+            .iter_mut()
+            .map(|receiver| Box::pin(receiver.changed())),
+    )
+    .await
+    .0
+    .ok();
 }
 
 impl Reporter {
     /// Returns a receiver for each gateway that shows when the gateway reports something new about endpoints.
     fn subscribe_to_gateways(&self) -> Vec<watch::Receiver<u64>> {
         let logs = self.shared.logs.all();
-        logs.iter().map(|log| log.standing.changes()).collect()
+        logs.iter().map(|log| log.states.changes()).collect()
     }
 
     /// Checks the owned Ingestors that have changed, and writes the statuses that are due: the most urgent first,
@@ -182,8 +186,8 @@ impl Reporter {
             return;
         }
         let now = self.shared.clock.instant();
-        let known = self.history.keys().chain(&self.stuck);
-        for uid in self.view.refresh(&self.shared, now, known) {
+        let tracked = self.history.keys().chain(&self.exhausted_uids);
+        for uid in self.view.refresh(&self.shared, now, tracked) {
             self.queue.mark_stale(uid);
         }
         if self.view.holder().is_none() {
@@ -199,26 +203,27 @@ impl Reporter {
             return;
         }
         self.report_exhausted_epochs(now).await;
-        let budget = usize::try_from(self.per_second).unwrap_or(usize::MAX);
-        let pace = Duration::from_secs(1) / self.per_second;
-        let (mut tried, mut refusals) = (0, 0);
-        while tried < budget
+        let budget = usize::try_from(self.writes_per_second).unwrap_or(usize::MAX);
+        let pause = Duration::from_secs(1) / self.writes_per_second;
+        let (mut attempts, mut refusals) = (0, 0);
+        while attempts < budget
             && let Some(uid) = self.queue.pop_due()
         {
             // Looked at again, since writing the others took time.
             match self.decide_write(&uid, self.shared.clock.instant()) {
                 // They come by urgency, so all that are left are about refused requests, too.
-                WriteDecision::Write(due)
-                    if due.change == StatusChange::Refusals && refusals > budget / REFUSALS =>
+                WriteDecision::Write(pending)
+                    if pending.change == StatusChange::Refusals
+                        && refusals > budget / REFUSALS_DIVISOR =>
                 {
                     self.queue.mark_stale(uid);
                     break;
                 }
-                WriteDecision::Write(due) => {
-                    tried += 1;
-                    refusals += usize::from(due.change == StatusChange::Refusals);
-                    if self.write(*due).await {
-                        tokio::time::sleep(pace).await;
+                WriteDecision::Write(pending) => {
+                    attempts += 1;
+                    refusals += usize::from(pending.change == StatusChange::Refusals);
+                    if self.write(*pending).await {
+                        tokio::time::sleep(pause).await;
                     }
                     self.queue.mark_stale(uid);
                 }
@@ -231,24 +236,24 @@ impl Reporter {
     fn reschedule(&mut self, uid: &IngestorUid, now: Instant) {
         let Some(ingestor) = self.shared.ingestors.get(uid) else {
             self.history.remove(uid);
-            self.stuck.remove(uid);
+            self.exhausted_uids.remove(uid);
             self.queue.schedule(uid, None);
             return;
         };
-        let exhausted = self.view.holder().zip(self.view.epoch(Bucket::of(uid)));
-        if exhausted.is_some_and(|(holder, epoch)| is_exhausted(&ingestor, &holder.0, epoch)) {
-            self.stuck.insert(uid.clone());
+        let ownership = self.view.holder().zip(self.view.epoch(Bucket::of(uid)));
+        if ownership.is_some_and(|(holder, epoch)| is_exhausted(&ingestor, &holder.0, epoch)) {
+            self.exhausted_uids.insert(uid.clone());
         } else {
-            self.stuck.remove(uid);
+            self.exhausted_uids.remove(uid);
         }
         let schedule = match self.decide_write(uid, now) {
             WriteDecision::Skip => None,
             WriteDecision::Later(at) => Some(Schedule::Later(at)),
-            WriteDecision::Write(due) => {
+            WriteDecision::Write(pending) => {
                 let history = self.history.get(uid);
                 Some(Schedule::Due(
-                    due.change,
-                    history.and_then(|history| history.tried),
+                    pending.change,
+                    history.and_then(|history| history.attempted_at),
                 ))
             }
         };
@@ -257,16 +262,18 @@ impl Reporter {
 
     async fn report_exhausted_epochs(&mut self, now: Instant) {
         let is_owned = |uid: &&IngestorUid| self.view.epoch(Bucket::of(uid)).is_some();
-        let stuck = self.stuck.iter().filter(is_owned);
-        let stuck = stuck.filter_map(|uid| Some((uid, self.shared.ingestors.get(uid)?)));
-        let stuck: Vec<_> = stuck.collect();
-        self.exhausted.report_one(&self.events, now, stuck).await;
+        let exhausted = self.exhausted_uids.iter().filter(is_owned);
+        let exhausted = exhausted.filter_map(|uid| Some((uid, self.shared.ingestors.get(uid)?)));
+        let exhausted: Vec<_> = exhausted.collect();
+        self.epoch_warnings
+            .report_one(&self.events, now, exhausted)
+            .await;
     }
 
     fn update_gauges(&self, now: Instant) {
         let metrics = &self.shared.metrics;
         // An Ingestor with events that wait has a queue that runs, also while it is paused or held.
-        let summary = self.shared.accounts.summary(self.view.working(), now);
+        let summary = self.shared.accounts.summary(self.view.active_uids(), now);
         let backlog = self.view.backlog();
         let idle = summary.idle.iter().map(|uid| self.view.backlog_of(uid));
         set_gauge(&metrics.backlog, backlog);
@@ -289,7 +296,7 @@ impl Reporter {
             return WriteDecision::Skip;
         };
         let history = self.history.get(uid);
-        if let Some(at) = history.and_then(|history| history.not_before)
+        if let Some(at) = history.and_then(|history| history.next_attempt_at)
             && at > now
         {
             return WriteDecision::Later(at);
@@ -297,13 +304,13 @@ impl Reporter {
         if self.has_newer_owner(bucket, &ingestor) {
             return WriteDecision::Skip;
         }
-        let (status, until) = self.desired_status(uid, &ingestor, now);
+        let (status, recheck_at) = self.desired_status(uid, &ingestor, now);
         let change = change(ingestor.status.as_ref(), &status);
-        let not_before = history
-            .and_then(|history| history.counters_not_before)
+        let counters_at = history
+            .and_then(|history| history.next_counters_at)
             .filter(|at| change <= StatusChange::Counters && *at > now);
-        if change == StatusChange::Nothing || not_before.is_some() {
-            let at = not_before.into_iter().chain(until).min();
+        if change == StatusChange::Nothing || counters_at.is_some() {
+            let at = counters_at.into_iter().chain(recheck_at).min();
             return at.map_or(WriteDecision::Skip, WriteDecision::Later);
         }
         WriteDecision::Write(Box::new(PendingWrite {
@@ -338,7 +345,7 @@ impl Reporter {
         now: Instant,
     ) -> (IngestorStatus, Option<Instant>) {
         let logs = self.view.logs();
-        let facts = totals::merge(logs.filter_map(|log| log.standing.facts(uid)));
+        let facts = totals::merge(logs.filter_map(|log| log.states.facts(uid)));
         let wall = self.shared.clock.now();
         let (tally, waiting) = self.count_events(uid, ingestor, now, wall);
         let account = self.shared.accounts.find(uid);
@@ -349,7 +356,7 @@ impl Reporter {
             Some(if ledger.crowded.is_empty() {
                 message
             } else {
-                message + CROWDED
+                message + CROWDED_SUFFIX
             })
         });
         let source = self.shared.sources.state(uid);
@@ -377,29 +384,34 @@ impl Reporter {
             status.waiting.clear();
             status.refused_requests.clear();
         }
-        let fades = gap_shown_for(ingestor, source.as_deref(), wall);
-        let fades = fades
+        let gap_expiry = gap_shown_for(ingestor, source.as_deref(), wall);
+        let gap_expiry = gap_expiry
             .into_iter()
             .chain(silence_recheck_after(ingestor, &status, wall));
-        let lasts = fades.chain(recent.lasts).min();
-        (status, lasts.map(|left| now + left))
+        let valid_for = gap_expiry.chain(recent.expires_in).min();
+        (status, valid_for.map(|left| now + left))
     }
 
     /// Writes one Ingestor's status, if this core still owns the Ingestor's bucket and may write now. Returns
     /// whether a call was made.
-    async fn write(&mut self, due: PendingWrite) -> bool {
-        let bucket = Bucket::of(&due.uid);
-        let ours = self.shared.epoch(bucket).map(|epoch| epoch.0);
-        if ours != u64::try_from(due.owner.epoch).ok() || !self.shared.is_gate_open() {
+    async fn write(&mut self, pending: PendingWrite) -> bool {
+        let bucket = Bucket::of(&pending.uid);
+        let owned_epoch = self.shared.epoch(bucket).map(|epoch| epoch.0);
+        if owned_epoch != u64::try_from(pending.owner.epoch).ok() || !self.shared.is_gate_open() {
             return false;
         }
-        if let Err(failure) = self.notify_of_silence(&due).await {
-            self.record_write(due.uid, Err(failure), false);
+        if let Err(failure) = self.notify_of_silence(&pending).await {
+            self.record_write(pending.uid, Err(failure), false);
             return true;
         }
-        let target = Target::of(&due.ingestor.metadata);
-        let written = status_writer::write(&self.context.client, &target, &due.owner, &due.status);
-        let outcome = self.shared.writer.call(Verb::Patch, written).await;
+        let target = Target::of(&pending.ingestor.metadata);
+        let patch = status_writer::write(
+            &self.context.client,
+            &target,
+            &pending.owner,
+            &pending.status,
+        );
+        let outcome = self.shared.writer.call(Verb::Patch, patch).await;
         let has_newer_owner = match &outcome {
             Err(failure) if matches!(failure.cause.code(), Some(403 | 409 | 422)) => {
                 self.reread_shows_newer_owner(bucket, &target).await
@@ -407,10 +419,10 @@ impl Reporter {
             Ok(_) | Err(_) => false,
         };
         if let Ok(stored) = &outcome {
-            self.detect_pruned_fields(&due.status, stored);
-            self.warn_of_refusals(&due).await;
+            self.detect_pruned_fields(&pending.status, stored);
+            self.warn_of_refusals(&pending).await;
         }
-        self.record_write(due.uid, outcome, has_newer_owner);
+        self.record_write(pending.uid, outcome, has_newer_owner);
         true
     }
 
@@ -437,32 +449,32 @@ impl Reporter {
         let now = self.shared.clock.instant();
         let jitter = self.shared.jitter();
         let history = self.history.entry(uid).or_default();
-        history.tried = Some(now);
+        history.attempted_at = Some(now);
         match outcome {
             Ok(_) => {
                 self.shared.metrics.status_writes.inc();
                 history.failures = 0;
-                history.counters_not_before = Some(now + COUNTERS_EVERY);
+                history.next_counters_at = Some(now + COUNTERS_EVERY);
                 // The watch shows it within moments; writing again before would only conflict.
-                history.not_before = Some(now + CHECK_EVERY);
+                history.next_attempt_at = Some(now + CHECK_EVERY);
             }
             // Changed or gone meanwhile, or another's: the watch brings what is true.
             Err(failure) if has_newer_owner || matches!(failure.cause.code(), Some(404 | 409)) => {
-                history.not_before = Some(now + CHECK_EVERY);
+                history.next_attempt_at = Some(now + CHECK_EVERY);
             }
             Err(failure) => {
-                let longest = longest_wait(&failure);
+                let limit = max_backoff(&failure);
                 // As with the holds of writes, a refusal after an outage counts as the first
                 // failure.
-                if history.longest != longest {
+                if history.max_backoff != limit {
                     history.failures = 0;
                 }
-                history.longest = longest;
+                history.max_backoff = limit;
                 history.failures = history.failures.saturating_add(1);
                 if history.failures == 1 {
                     warn!(%failure, "can't write the status; will retry");
                 }
-                history.not_before = Some(now + backoff(history.failures, longest, jitter));
+                history.next_attempt_at = Some(now + backoff(history.failures, limit, jitter));
             }
         }
     }

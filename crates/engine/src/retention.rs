@@ -33,7 +33,7 @@ use resources::observations::Aging;
 use self::due::{Due, due};
 
 /// Maximum number of Observations in one page of a list. A page of small ones has about 1 MiB.
-const PAGE: u32 = 500;
+const PAGE_SIZE: u32 = 500;
 
 /// Gives the facts about journals and buckets that decide whether an expired Observation may be removed. If a fact
 /// isn't known, the next search for expired Observations asks for it again.
@@ -69,17 +69,17 @@ pub struct Sweeper {
 }
 
 /// After a search for expired Observations, the pause is this many times as long as the search, so that searching
-/// takes a twentieth of the time. It is never shorter than usual, nor longer than [`LONGEST`] allows.
-const PAUSE: u32 = 19;
+/// takes a twentieth of the time. It is never shorter than usual, nor longer than [`MAX_PAUSE_FACTOR`] allows.
+const PAUSE_FACTOR: u32 = 19;
 
 /// Longest pause between two sweeps for expired Observations, as a multiple of the usual pause.
-const LONGEST: u32 = 10;
+const MAX_PAUSE_FACTOR: u32 = 10;
 
 /// Returns how long to wait after a sweep for expired Observations that took `took`, where `every` is the usual
 /// pause.
 fn pause_after(every: Duration, took: Duration) -> Duration {
-    let most = every.saturating_mul(LONGEST);
-    took.saturating_mul(PAUSE).clamp(every, most)
+    let max_pause = every.saturating_mul(MAX_PAUSE_FACTOR);
+    took.saturating_mul(PAUSE_FACTOR).clamp(every, max_pause)
 }
 
 /// Decides when it is this core's turn to remove expired Observations. A core that owns a quarter of all buckets
@@ -90,8 +90,8 @@ struct SweepTurn(usize);
 impl SweepTurn {
     /// Returns whether this core removes expired Observations now. All cores together do that as often as a single
     /// one would.
-    fn is_due_now(&mut self, owned: usize) -> bool {
-        self.0 += owned;
+    fn is_due_now(&mut self, owned_buckets: usize) -> bool {
+        self.0 += owned_buckets;
         let is_due_now = self.0 >= usize::from(BUCKETS);
         if is_due_now {
             self.0 -= usize::from(BUCKETS);
@@ -115,9 +115,12 @@ async fn sweep_for_ever(sweeper: Sweeper, every: Duration) -> ! {
             wait = every;
             continue;
         }
-        let begun = sweeper.clock.instant();
+        let started_at = sweeper.clock.instant();
         let swept = sweeper.sweep().await;
-        let took = sweeper.clock.instant().saturating_duration_since(begun);
+        let took = sweeper
+            .clock
+            .instant()
+            .saturating_duration_since(started_at);
         wait = pause_after(every, took);
         match swept {
             Ok(swept) => swept.log_failures(),
@@ -185,11 +188,11 @@ impl Sweeper {
     /// Observations that were removed before that stay removed.
     pub async fn sweep(&self) -> Result<Swept, Failure> {
         let mut swept = Swept::default();
-        let mut next: Option<String> = None;
+        let mut token: Option<String> = None;
         loop {
-            let read = self.writer.observations().page(PAGE, next.as_deref());
-            let page = self.writer.call(Verb::List, read).await?;
-            next = page.next().map(str::to_owned);
+            let list = self.writer.observations().page(PAGE_SIZE, token.as_deref());
+            let page = self.writer.call(Verb::List, list).await?;
+            token = page.next().map(str::to_owned);
             let now = earlier_clock(self.clock.now(), page.date());
             for object in page.items {
                 if !self.is_due(&object, now).await {
@@ -210,7 +213,7 @@ impl Sweeper {
                     }
                 }
             }
-            if next.is_none() {
+            if token.is_none() {
                 return Ok(swept);
             }
         }
@@ -224,7 +227,7 @@ impl Sweeper {
                 ingestor,
                 record,
                 logs,
-                before,
+                before: window_end,
             } => {
                 let uid = IngestorUid(ingestor.into());
                 if !self.backlog.is_ours(&uid) {
@@ -233,8 +236,11 @@ impl Sweeper {
                 let Some(oldest) = self.backlog.oldest(&uid, &logs).await else {
                     return false;
                 };
-                let window_open = oldest.zip(before).is_some_and(|(oldest, end)| oldest < end);
-                !window_open && (oldest.is_none() || self.backlog.is_committed(&uid, record).await)
+                let has_window_events = oldest
+                    .zip(window_end)
+                    .is_some_and(|(oldest, end)| oldest < end);
+                !has_window_events
+                    && (oldest.is_none() || self.backlog.is_committed(&uid, record).await)
             }
         }
     }
@@ -263,10 +269,10 @@ impl Sweeper {
 
 /// Returns the earlier time of two clocks, the API server's and this process's, to compare with an Observation's
 /// TTL. One of several API servers may be ahead of the others, and an Observation must not be removed too early.
-fn earlier_clock(own: Millis, server: Option<Millis>) -> Millis {
+fn earlier_clock(local: Millis, server: Option<Millis>) -> Millis {
     // Both dates were rounded down to the second: an object may be younger by almost one.
     let server = server.map(|date| Millis(date.0.saturating_sub(1_000)));
-    server.map_or(own, |server| server.min(own))
+    server.map_or(local, |server| server.min(local))
 }
 
 /// Returns the UID of the Ingestor that made an Observation, which determines the Observation's bucket. Without the

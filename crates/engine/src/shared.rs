@@ -32,14 +32,14 @@ pub(super) struct Shared {
     pub(super) logs: Logs,
     pub(super) owned: Mutex<Owned>,
     /// Wakes the task that sends reports to the `coordination` crate, such as that a bucket was released.
-    pub(super) notices: Notify,
+    pub(super) notice_queued: Notify,
     /// Notified when buckets are to be released.
-    pub(super) releasing: Notify,
+    pub(super) release_started: Notify,
     /// True if this core may begin writes to the API, claims of buckets and commits to journals.
-    pub(super) gate: watch::Sender<bool>,
+    pub(super) write_gate: watch::Sender<bool>,
     pub(super) standby: Standby,
     /// Number of finished events, by bucket.
-    pub(super) ended: Vec<AtomicU64>,
+    pub(super) finished_by_bucket: Vec<AtomicU64>,
     /// Requests that were finished last, which show duplicates from other gateways.
     pub(super) finished_requests: Mutex<FinishedRequests>,
     pub(super) writer: Writer,
@@ -83,11 +83,11 @@ impl Shared {
         Ok(Self {
             logs: Logs::new(clock.instant()),
             owned: Mutex::default(),
-            notices: Notify::new(),
-            releasing: Notify::new(),
-            gate: watch::Sender::new(false),
+            notice_queued: Notify::new(),
+            release_started: Notify::new(),
+            write_gate: watch::Sender::new(false),
             standby: Standby::default(),
-            ended: (0..BUCKETS).map(|_| AtomicU64::new(0)).collect(),
+            finished_by_bucket: (0..BUCKETS).map(|_| AtomicU64::new(0)).collect(),
             finished_requests: Mutex::default(),
             writer,
             storage,
@@ -114,6 +114,6 @@ impl Shared {
 
     /// Returns whether this core may begin writes to the API, claims of buckets and commits to journals.
     pub(super) fn is_gate_open(&self) -> bool {
-        *self.gate.borrow()
+        *self.write_gate.borrow()
     }
 }

@@ -28,11 +28,11 @@ struct Slot {
     log: LogId,
     claimed: Arc<ClaimedBucket>,
     /// True if new events were announced since the Ingestor's queue last began to fetch.
-    more: bool,
-    notify: Arc<Notify>,
+    has_new_events: bool,
+    wake_up: Arc<Notify>,
     /// Permission to go on with the Ingestor's events. Set if this core has lost the bucket and got it back while
     /// the task that processes the events is still ending.
-    next: Option<QueuePermit>,
+    next_permit: Option<QueuePermit>,
 }
 
 impl Slots {
@@ -46,8 +46,8 @@ impl Slots {
         if !Arc::ptr_eq(&slot.claimed, claimed) {
             return false;
         }
-        slot.more = true;
-        slot.notify.notify_one();
+        slot.has_new_events = true;
+        slot.wake_up.notify_one();
         true
     }
 
@@ -60,55 +60,55 @@ impl Slots {
     ) -> Option<(QueuePermit, Arc<Notify>)> {
         let mut running = self.running.lock();
         if let Some(slot) = running.find(uid, permit.claimed().log.id) {
-            let before = slot.next.replace(permit);
+            let replaced = slot.next_permit.replace(permit);
             // Dropping a turn may end the release of a bucket, which takes other locks.
             drop(running);
-            drop(before);
+            drop(replaced);
             return None;
         }
-        let notify = Arc::new(Notify::new());
+        let wake_up = Arc::new(Notify::new());
         running.count += 1;
         running.by_uid.entry(uid.clone()).or_default().push(Slot {
             log: permit.claimed().log.id,
             claimed: Arc::clone(permit.claimed()),
-            more: false,
-            notify: Arc::clone(&notify),
-            next: None,
+            has_new_events: false,
+            wake_up: Arc::clone(&wake_up),
+            next_permit: None,
         });
-        Some((permit, notify))
+        Some((permit, wake_up))
     }
 
     /// Records that the Ingestor's task begins to read the journal, where it finds all events announced so far.
     pub(super) fn mark_fetching(&self, uid: &IngestorUid, log: LogId) {
         if let Some(slot) = self.running.lock().find(uid, log) {
-            slot.more = false;
+            slot.has_new_events = false;
         }
     }
 
     /// Returns whether the journal has announced new events since the Ingestor's task last began to read it.
-    pub(super) fn has_more(&self, uid: &IngestorUid, log: LogId) -> bool {
+    pub(super) fn has_new_events(&self, uid: &IngestorUid, log: LogId) -> bool {
         self.running
             .lock()
             .find(uid, log)
-            .is_some_and(|slot| slot.more)
+            .is_some_and(|slot| slot.has_new_events)
     }
 
-    /// Records that the task with this `notify`, which processed an Ingestor's events, has ended. Returns
+    /// Records that the task with this `wake_up`, which processed an Ingestor's events, has ended. Returns
     /// permission to process more of them if this core has lost the Ingestor's bucket and got it back meanwhile.
     pub(super) fn finish_or_restart(
         &self,
         uid: &IngestorUid,
         log: LogId,
-        notify: &Arc<Notify>,
+        wake_up: &Arc<Notify>,
     ) -> Option<QueuePermit> {
         let mut running = self.running.lock();
         let slot = running.find(uid, log)?;
-        if !Arc::ptr_eq(&slot.notify, notify) {
+        if !Arc::ptr_eq(&slot.wake_up, wake_up) {
             return None;
         }
-        if let Some(next) = slot.next.take() {
+        if let Some(next) = slot.next_permit.take() {
             slot.claimed = Arc::clone(next.claimed());
-            slot.more = false;
+            slot.has_new_events = false;
             return Some(next);
         }
         running.remove(uid, log);
@@ -120,8 +120,8 @@ impl Slots {
     pub(super) fn leave_if_idle(&self, uid: &IngestorUid, log: LogId) -> bool {
         let mut running = self.running.lock();
         match running.find(uid, log) {
-            Some(slot) if slot.next.is_some() => true,
-            Some(slot) if slot.more => false,
+            Some(slot) if slot.next_permit.is_some() => true,
+            Some(slot) if slot.has_new_events => false,
             Some(_) | None => {
                 running.remove(uid, log);
                 true
@@ -156,7 +156,7 @@ impl Slots {
         let running = self.running.lock();
         let slots = running.by_uid.get(uid).into_iter().flatten();
         for slot in slots.filter(|slot| slot.log != log) {
-            slot.notify.notify_one();
+            slot.wake_up.notify_one();
         }
     }
 }

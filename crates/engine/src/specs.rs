@@ -51,7 +51,7 @@ pub struct Specs {
 #[derive(Debug, Default)]
 struct Cache {
     by_digest: HashMap<SpecDigest, (u64, Decider)>,
-    uses: u64,
+    tick: u64,
 }
 
 impl Specs {
@@ -78,23 +78,26 @@ impl Specs {
 
     fn cached(&self, digest: SpecDigest) -> Option<Decider> {
         let mut cache = self.cache.lock();
-        cache.uses += 1;
-        let uses = cache.uses;
-        let (used, decider) = cache.by_digest.get_mut(&digest)?;
-        *used = uses;
+        cache.tick += 1;
+        let tick = cache.tick;
+        let (last_used, decider) = cache.by_digest.get_mut(&digest)?;
+        *last_used = tick;
         Some(decider.clone())
     }
 
     fn insert(&self, digest: SpecDigest, decider: Decider) {
         let mut cache = self.cache.lock();
         if cache.by_digest.len() >= CAPACITY {
-            let oldest = cache.by_digest.iter().min_by_key(|(_, (used, _))| *used);
+            let oldest = cache
+                .by_digest
+                .iter()
+                .min_by_key(|(_, (last_used, _))| *last_used);
             if let Some(oldest) = oldest.map(|(digest, _)| *digest) {
                 cache.by_digest.remove(&oldest);
             }
         }
-        let uses = cache.uses;
-        cache.by_digest.insert(digest, (uses, decider));
+        let tick = cache.tick;
+        cache.by_digest.insert(digest, (tick, decider));
     }
 }
 

@@ -20,7 +20,7 @@ use super::shared::Shared;
 
 /// Maximum number of decision specs (rules for what events become) that are compiled ahead for buckets that this
 /// core may take over. It is half of the cache, so that those in use stay in it.
-const MOST_PRECOMPILED: usize = 750;
+const MAX_PRECOMPILED: usize = 750;
 
 /// How often to compile changed CEL expressions of Ingestors whose buckets this core doesn't own, but would take
 /// over next. If these are other buckets than before, it compiles at once, since it may soon own one of them.
@@ -51,19 +51,19 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let mut changes = shared.ingestors.changes();
     let (mut warmed, mut cursor) = (BTreeSet::new(), Cursor::default());
     // When to look at Ingestors that have changed; `None` if there are none.
-    let mut due = None;
+    let mut check_at = None;
     loop {
         tokio::select! {
             () = shared.standby.changed.notified() => {}
-            Ok(()) = changes.changed(), if due.is_none() => {
-                due = Some(shared.clock.instant() + CHECK_EVERY);
+            Ok(()) = changes.changed(), if check_at.is_none() => {
+                check_at = Some(shared.clock.instant() + CHECK_EVERY);
                 continue;
             }
-            () = sleep_until(&*shared.clock, due) => {
-                due = None;
+            () = sleep_until(&*shared.clock, check_at) => {
+                check_at = None;
                 changes.mark_unchanged();
-                let (now, since) = shared.ingestors.since(cursor);
-                cursor = now;
+                let (next_cursor, since) = shared.ingestors.since(cursor);
+                cursor = next_cursor;
                 match since {
                     Since::All => warmed.clear(),
                     Since::These(mut changed) => {
@@ -79,9 +79,9 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
     }
 }
 
-async fn precompile(shared: &Shared, ingestors: Vec<IngestorUid>) {
-    let found = ingestors.iter().filter_map(|uid| shared.ingestors.get(uid));
-    for ingestor in found.take(MOST_PRECOMPILED) {
+async fn precompile(shared: &Shared, uids: Vec<IngestorUid>) {
+    let ingestors = uids.iter().filter_map(|uid| shared.ingestors.get(uid));
+    for ingestor in ingestors.take(MAX_PRECOMPILED) {
         if let Some(text) = spec_text(shared, &ingestor) {
             // A spec that doesn't compile is reported when an event needs it.
             drop(

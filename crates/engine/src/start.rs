@@ -42,7 +42,7 @@ pub const GATES: [&str; 2] = ["ingestors", "events"];
 
 /// Number of messages with reports, such as that a bucket was released, that the channel to the `coordination`
 /// crate holds. It is one: other reports, at most a few for each bucket, wait where they can still be withdrawn.
-const NOTICES: usize = 1;
+const NOTICE_CAPACITY: usize = 1;
 
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -131,7 +131,7 @@ impl Engine {
         registry.register(Box::new(ClosedEndpoints::new(&shared)?))?;
         let pod_uid = options.pod_uid.clone();
         let context = context::spawn(&shared, ports.client, pod_uid, registry, tasks)?;
-        let (to, notices) = mpsc::channel(NOTICES);
+        let (to, notices) = mpsc::channel(NOTICE_CAPACITY);
         spawn(options, context, &shared, readiness, tasks);
         let sending = ownership::forward_notices(Arc::clone(&shared), to);
         spawn_until_stopped("engine: notices", sending, &shared, tasks);
@@ -173,7 +173,7 @@ fn spawn(
     spawn_until_stopped("engine: load", load, shared, tasks);
     let storage = storage::run(Arc::clone(shared));
     spawn_until_stopped("engine: storage", storage, shared, tasks);
-    let reporting = storage::report(Arc::clone(shared));
+    let reporting = storage::report_to_gateways(Arc::clone(shared));
     spawn_until_stopped("engine: storage report", reporting, shared, tasks);
     let releases = expedite_releases(Arc::clone(shared));
     spawn_until_stopped("engine: releases", releases, shared, tasks);
@@ -214,25 +214,25 @@ async fn hold_readiness(shared: Arc<Shared>, gate: Gate) {
 /// Number of connections to the API server that a new core opens ahead. The work that it takes over begins with
 /// writes of a few events at once. More connections are opened when they are needed; unused ones would cost the
 /// server more than they are worth.
-const CONNECTIONS: usize = 4;
+const WARM_CONNECTIONS: usize = 4;
 
 /// Time limit for opening connections to the API server ahead. Handshakes take milliseconds, and a server that is
 /// slow with them is no reason to keep the core waiting.
-const CONNECTED_WITHIN: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long to wait for each journal's answer with the highest epoch that it remembers. A leader asks for these if
 /// the `ShardMap` object is lost, and waits longer than this in total.
-const SURVEY_WITHIN: Duration = Duration::from_millis(400);
+const EPOCH_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// How often to check whether a bucket that is to be released has waited long enough for a journal that can't be
 /// reached. It waits for ten times as long as this.
-const HURRY_EVERY: Duration = Duration::from_millis(100);
+const RELEASE_CHECK_EVERY: Duration = Duration::from_millis(100);
 
 async fn expedite_releases(shared: Arc<Shared>) -> ! {
     loop {
-        shared.releasing.notified().await;
+        shared.release_started.notified().await;
         while shared.expire_releases() {
-            tokio::time::sleep(HURRY_EVERY).await;
+            tokio::time::sleep(RELEASE_CHECK_EVERY).await;
         }
     }
 }
@@ -284,8 +284,8 @@ impl Handle {
     /// Allows or forbids this core to begin writes to the API server, and to ask journals for events or store
     /// results there. Calls under way end in any case, and reading goes on. After the start they are forbidden.
     pub fn gate(&self, open: bool) {
-        let gate = &self.shared.gate;
-        if gate.send_if_modified(|now| std::mem::replace(now, open) != open) {
+        let gate = &self.shared.write_gate;
+        if gate.send_if_modified(|current| std::mem::replace(current, open) != open) {
             self.shared.metrics.gate.set(i64::from(open));
             info!(open, "the write gate has moved");
         }
@@ -312,8 +312,8 @@ impl Handle {
         let (connected, done) = oneshot::channel();
         // Connect on the engine's own runtime, where the connections are used.
         self.tasks.spawn("engine: connections", async move {
-            let connecting = observations.connect(CONNECTIONS);
-            drop(tokio::time::timeout(CONNECTED_WITHIN, connecting).await);
+            let connecting = observations.connect(WARM_CONNECTIONS);
+            drop(tokio::time::timeout(CONNECT_TIMEOUT, connecting).await);
             // The task that waited for this may have ended.
             connected.send(()).ok();
         });
@@ -331,11 +331,11 @@ impl Handle {
     #[must_use]
     pub fn backlog(&self) -> u64 {
         let (_, tenures) = self.shared.tenures();
-        let all = self.shared.logs.backlogs(self.shared.clock.instant());
-        let ours = all
+        let backlogs = self.shared.logs.backlogs(self.shared.clock.instant());
+        let owned = backlogs
             .iter()
             .filter(|(uid, _)| tenures.contains_key(&Bucket::of(uid)));
-        ours.map(|(_, events)| events).sum()
+        owned.map(|(_, events)| events).sum()
     }
 
     /// Returns how many Observations the cluster has, and from which number on events wait.
@@ -354,8 +354,8 @@ impl Handle {
     /// Returns the state of all Ingestors that read Kubernetes objects or logs, according to their statuses.
     #[must_use]
     pub fn followers(&self) -> Followers {
-        let all = self.shared.ingestors.all();
-        followers(all.iter().map(|(_, one)| &**one))
+        let ingestors = self.shared.ingestors.all();
+        followers(ingestors.iter().map(|(_, ingestor)| &**ingestor))
     }
 
     /// Returns the highest epoch in each journal, and the highest in an Ingestor's
@@ -365,7 +365,7 @@ impl Handle {
         let logs = self.shared.logs.all();
         let asked = join_all(logs.iter().map(|log| {
             // A log that doesn't answer delays the others by no more than this.
-            tokio::time::timeout(SURVEY_WITHIN, log.queues.highest_epoch())
+            tokio::time::timeout(EPOCH_TIMEOUT, log.queues.highest_epoch())
         }));
         let answers = asked.await.into_iter().flatten();
         let mut epochs: Vec<Epoch> = answers.flatten().collect();
@@ -397,10 +397,10 @@ impl Handle {
     /// that was in flight is finished.
     pub async fn drain(&self, deadline: Duration) -> bool {
         self.shared.draining.cancel();
-        let finished = tokio::time::timeout(deadline, self.wait_until_idle())
+        let is_drained = tokio::time::timeout(deadline, self.wait_until_idle())
             .await
             .is_ok();
-        if finished {
+        if is_drained {
             info!("engine drained");
         } else {
             let queues = self.shared.slots.len();
@@ -410,7 +410,7 @@ impl Handle {
             );
         }
         self.shared.stop.cancel();
-        finished
+        is_drained
     }
 
     /// Returns a token that is cancelled when this core processes no events any more: it was told to stop, or the

@@ -68,7 +68,7 @@ pub struct StatusInputs<'a> {
 }
 
 /// How long the condition `Degraded` reports the last dead letter or failed expression, in milliseconds.
-pub(super) const RECENT: i64 = 10 * 60 * 1_000;
+pub(super) const RECENT_MS: i64 = 10 * 60 * 1_000;
 
 /// Urgency of a change of an Ingestor's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,8 +95,8 @@ pub fn project(inputs: &StatusInputs<'_>) -> IngestorStatus {
     let waiting = stored.map_or(inputs.waiting, |status| status.waiting.as_slice());
     let reported = inputs.facts.map(|facts| facts.refused_requests.as_slice());
     let refused_before = before.map(|status| status.refused_requests.as_slice());
-    let last_event_time = last_event(&inputs.tally, before);
-    let degraded = missing_gateways(waiting).unwrap_or_else(|| degraded_condition(inputs));
+    let last_event_time = last_event_time(&inputs.tally, before);
+    let degraded = gateway_missing_condition(waiting).unwrap_or_else(|| degraded_condition(inputs));
     let silent = silence::silent_condition(inputs, last_event_time.as_deref());
     let states = [
         (ConditionType::Accepted, Some(accepted_condition(inputs))),
@@ -109,21 +109,25 @@ pub fn project(inputs: &StatusInputs<'_>) -> IngestorStatus {
         (ConditionType::Protected, protected_condition(inputs)),
         (ConditionType::Silent, silent),
     ];
-    let old = before.map_or(&[][..], |status| status.conditions.as_slice());
+    let old_conditions = before.map_or(&[][..], |status| status.conditions.as_slice());
     let mut conditions: Vec<Condition> = states
         .into_iter()
-        .filter_map(|(kind, state)| Some(state?.to_condition(kind, old, generation, inputs.now)))
+        .filter_map(|(kind, state)| {
+            Some(state?.to_condition(kind, old_conditions, generation, inputs.now))
+        })
         .collect();
     if let Some(before) = source::ready_of_former_owner(inputs) {
         let ready = conditions
             .iter_mut()
-            .filter(|one| one.type_ == before.type_);
-        ready.for_each(|one| one.clone_from(before));
+            .filter(|condition| condition.type_ == before.type_);
+        ready.for_each(|condition| condition.clone_from(before));
     }
     // Conditions that others added are theirs, and stay as they are.
-    let ours = ConditionType::ALL.map(ConditionType::as_str);
-    let others = old.iter().filter(|c| !ours.contains(&c.type_.as_str()));
-    conditions.extend(others.cloned());
+    let own_types = ConditionType::ALL.map(ConditionType::as_str);
+    let foreign = old_conditions
+        .iter()
+        .filter(|c| !own_types.contains(&c.type_.as_str()));
+    conditions.extend(foreign.cloned());
     IngestorStatus {
         observed_generation: generation,
         endpoint: inputs.facts.and_then(|facts| facts.endpoint.clone()),
@@ -132,7 +136,7 @@ pub fn project(inputs: &StatusInputs<'_>) -> IngestorStatus {
         backlog: Some(backlog(inputs, before)),
         waiting: waiting.to_vec(),
         last_event_time,
-        source: source::followed(inputs),
+        source: source::source_progress(inputs),
         refused_requests: refused::merge_refusals(
             reported.unwrap_or_default(),
             refused_before.unwrap_or_default(),
@@ -150,16 +154,16 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
     let Some(before) = before else {
         return StatusChange::Conditions;
     };
-    let counted = before.counters == after.counters
+    let same_counters = before.counters == after.counters
         && before.backlog == after.backlog
         && before.waiting == after.waiting
         && before.last_event_time == after.last_event_time
         && before.source == after.source;
-    let same = before.conditions == after.conditions
+    let same_conditions = before.conditions == after.conditions
         && before.endpoint == after.endpoint
         && before.observed_generation == after.observed_generation
         && !source::has_begun(before.source.as_ref(), after.source.as_ref());
-    match (same, counted) {
+    match (same_conditions, same_counters) {
         (true, true) if before.refused_requests == after.refused_requests => StatusChange::Nothing,
         (true, true) => StatusChange::Refusals,
         (true, false) => StatusChange::Counters,
@@ -182,7 +186,7 @@ fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
         return condition_unknown(Reason::Pending, "no gateway has it yet");
     };
     if let Some(refused) = &facts.refused {
-        let then = match refused {
+        let consequence = match refused {
             Refusal::Expression(_) if facts.serving => "; the last valid spec stays in force",
             Refusal::Expression(_) => "",
             Refusal::Configuration(_) if facts.serving => {
@@ -190,7 +194,7 @@ fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
             }
             Refusal::Configuration(_) => "; the endpoint refuses all requests until this is fixed",
         };
-        return condition_false(reason(refused), format!("{refused}{then}"));
+        return condition_false(refusal_reason(refused), format!("{refused}{consequence}"));
     }
     // A disabled Ingestor is never served. That the gateway has taken this up shows in the route's
     // absence.
@@ -205,7 +209,7 @@ fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     condition_true(Reason::AsExpected, "the spec is in force")
 }
 
-const fn reason(refused: &Refusal) -> Reason {
+const fn refusal_reason(refused: &Refusal) -> Reason {
     match refused {
         Refusal::Expression(_) => Reason::InvalidExpression,
         Refusal::Configuration(_) => Reason::InvalidConfiguration,
@@ -239,7 +243,7 @@ fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
         SecretState::NoKeys { .. } => Reason::KeysUnavailable,
         SecretState::Usable => {
             return match &facts.refused {
-                Some(refused) => condition_false(reason(refused), refused.to_string()),
+                Some(refused) => condition_false(refusal_reason(refused), refused.to_string()),
                 None => condition_unknown(Reason::Pending, "a gateway is loading it"),
             };
         }
@@ -250,29 +254,29 @@ fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
 /// Returns the condition's message for an endpoint that accepts requests. It names the entries of `auth` that don't
 /// work, and tells the user who rotates a Secret that some of its values can't be used.
 fn serving_message(facts: &Facts) -> String {
-    let absent = (facts.secret != SecretState::Usable)
+    let broken_entry = (facts.secret != SecretState::Usable)
         .then(|| format!("an entry of `auth` accepts nobody: {}", facts.secret));
     let unused = facts.unused.iter().map(|Unused { secret, values }| {
         format!(
             "{values} of the values of secret {secret} can't be used: at most 16 values count, and each needs 8 bytes, must suit the scheme, and can't be a placeholder of a sample"
         )
     });
-    let all: Vec<_> = std::iter::once("the endpoint serves".to_owned())
-        .chain(absent)
+    let parts: Vec<_> = std::iter::once("the endpoint serves".to_owned())
+        .chain(broken_entry)
         .chain(facts.keys.iter().cloned())
         .chain(unused)
         .collect();
-    all.join("; ")
+    parts.join("; ")
 }
 
 /// Returns the condition that names missing gateways with unfinished events. It comes first, since nothing else
 /// that may be wrong is as urgent.
-fn missing_gateways(waiting: &[Waiting]) -> Option<ConditionState> {
-    let messages = waiting.iter().filter_map(|one| {
-        let since = one.missing_since.as_ref()?;
+fn gateway_missing_condition(waiting: &[Waiting]) -> Option<ConditionState> {
+    let messages = waiting.iter().filter_map(|entry| {
+        let since = entry.missing_since.as_ref()?;
         let Waiting {
             gateway, events, ..
-        } = one;
+        } = entry;
         Some(format!(
             "the journal of gateway {gateway} hasn't responded since {since}, and {events} accepted events wait in it"
         ))
@@ -292,7 +296,7 @@ fn missing_gateways(waiting: &[Waiting]) -> Option<ConditionState> {
 fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     let recent = |failure: Option<&(Millis, String)>| {
         failure
-            .filter(|(at, _)| inputs.now.0.saturating_sub(at.0) < RECENT)
+            .filter(|(at, _)| inputs.now.0.saturating_sub(at.0) < RECENT_MS)
             .map(|(_, message)| message.clone())
     };
     if let Some(held) = inputs.held {
@@ -387,7 +391,7 @@ fn backlog(inputs: &StatusInputs<'_>, before: Option<&IngestorStatus>) -> i64 {
     stored.unwrap_or_else(|| saturating_i64(inputs.tally.backlog))
 }
 
-fn last_event(tally: &Tally, before: Option<&IngestorStatus>) -> Option<String> {
+fn last_event_time(tally: &Tally, before: Option<&IngestorStatus>) -> Option<String> {
     let stored = before.and_then(|status| status.last_event_time.as_deref());
     let stored: Option<Timestamp> = stored.and_then(|stored| stored.parse().ok());
     let at = tally.last_accepted_at.map(time);

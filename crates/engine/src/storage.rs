@@ -34,7 +34,7 @@ const REPORT_EVERY: Duration = Duration::from_secs(2);
 pub(super) struct Storage {
     limit: Mutex<StorageLimit>,
     /// Wakes the task that counts, since a namespace is new to it.
-    wanted: Notify,
+    count_wanted: Notify,
     /// True if the API server has answered the last request for a count.
     is_counted: AtomicBool,
 }
@@ -43,7 +43,7 @@ impl Storage {
     pub(super) fn new(max: u64) -> Self {
         Self {
             limit: Mutex::new(StorageLimit::new(max)),
-            wanted: Notify::new(),
+            count_wanted: Notify::new(),
             is_counted: AtomicBool::new(false),
         }
     }
@@ -64,7 +64,7 @@ impl Storage {
     pub(super) fn hold_for(&self, namespace: &str) -> Option<Trouble> {
         let mut limit = self.limit.lock();
         if limit.is_unknown(namespace) {
-            self.wanted.notify_one();
+            self.count_wanted.notify_one();
         }
         limit.holds_back(namespace).then(|| Trouble {
             reason: HoldReason::StorageLimit,
@@ -80,7 +80,7 @@ impl Storage {
 
 /// Tells the gateways the number for their page: they may read no Observation. Only the owner of the first bucket does
 /// so, since the cores' numbers differ between two counts.
-pub(super) async fn report(shared: Arc<Shared>) -> ! {
+pub(super) async fn report_to_gateways(shared: Arc<Shared>) -> ! {
     loop {
         tokio::time::sleep(REPORT_EVERY).await;
         if shared.epoch(Bucket(0)).is_some() {
@@ -122,7 +122,7 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
         }
         shared.metrics.observations(storage.observations());
         tokio::select! {
-            () = storage.wanted.notified() => {}
+            () = storage.count_wanted.notified() => {}
             () = tokio::time::sleep(CHECK_EVERY) => {}
         }
     }

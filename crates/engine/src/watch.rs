@@ -29,18 +29,19 @@ use super::shared::Shared;
 pub(super) async fn sync_ingestors(shared: Arc<Shared>, client: Client, gate: Gate) {
     gate.shut("waiting for the list of Ingestors");
     let api: Api<DeserializeGuard<Ingestor>> = Api::all(client);
-    let strip = |object: &mut DeserializeGuard<Ingestor>| object.managed_fields_mut().clear();
-    let stream = watcher(api, client::watching()).modify(strip);
+    let drop_managed_fields =
+        |object: &mut DeserializeGuard<Ingestor>| object.managed_fields_mut().clear();
+    let stream = watcher(api, client::watching()).modify(drop_managed_fields);
     let mut stream = std::pin::pin!(stream.backoff(Waits::default()));
     let mut trouble = Trouble::default();
     while let Some(event) = stream.next().await {
         match event {
             Ok(event) => {
-                let first = !shared.ingestors.is_complete();
+                let was_incomplete = !shared.ingestors.is_complete();
                 for uid in shared.ingestors.apply(event) {
                     forget_ingestor(&shared, &uid);
                 }
-                if first && shared.ingestors.is_complete() {
+                if was_incomplete && shared.ingestors.is_complete() {
                     gate.open();
                 }
             }
@@ -75,8 +76,8 @@ pub(super) async fn sync_namespaces(shared: Arc<Shared>, client: Client) {
             }
         };
         shared.namespaces.forget();
-        let more = trouble.interrupted("namespaces", &error, shared.clock.instant());
-        let wait = waits.next().unwrap_or_default() + more;
+        let extra_wait = trouble.interrupted("namespaces", &error, shared.clock.instant());
+        let wait = waits.next().unwrap_or_default() + extra_wait;
         tokio::time::sleep(wait).await;
     }
 }

@@ -37,12 +37,12 @@ use pacing::{
 };
 
 /// Maximum number of one Ingestor's events in memory: as many as an API server takes in a second in total.
-const MOST_RECORDS: usize = 1_024;
+const MAX_RECORDS: usize = 1_024;
 /// Maximum number of Observations that one Ingestor's events in memory become. A single event may become more.
-const MOST_ITEMS: usize = 4_096;
+const MAX_ITEMS: usize = 4_096;
 /// Maximum memory for one Ingestor's events with their Observations, in bytes and roughly. A single event may take
-/// more. At 1.5 KiB for an Observation, there is room for about `MOST_RECORDS` events with one each.
-const MOST_BYTES: usize = 2 * 1_024 * 1_024;
+/// more. At 1.5 KiB for an Observation, there is room for about `MAX_RECORDS` events with one each.
+const MAX_BYTES: usize = 2 * 1_024 * 1_024;
 /// Maximum number of events that are fetched from a journal at once.
 const FETCH_RECORDS: u32 = 256;
 /// Maximum size of the event bodies, in bytes, that are fetched from a journal at once.
@@ -52,19 +52,19 @@ const FETCH_BYTES: usize = 256 * 1_024;
 const PROBE_RECORDS: u32 = 64;
 /// Maximum number of an Ingestor's events that are skipped because their Observations can't be written. Reading
 /// them again takes about a second. Beyond it, no more events are read until one of these can be written.
-const MOST_PASSED: usize = 8_192;
+const MAX_SKIPPED: usize = 8_192;
 /// Maximum number of events, or parts of a split event, in one write: as many parts as one event may have.
 const BATCH_ITEMS: usize = 1_000;
 /// Maximum number of writes of one Ingestor's Observations at once: as many as a core ever has under way in total.
-const MOST_WRITES: usize = 128;
+const MAX_WRITES: usize = 128;
 /// How long events are collected for the next write of an Observation that counts them. A full batch is written at
 /// once. So is any batch while no more events fit into memory, as waiting would bring none.
-const COALESCE: Duration = Duration::from_secs(1);
+const COALESCE_FOR: Duration = Duration::from_secs(1);
 
 /// How long an Ingestor's queue still begins writes once its bucket is being released: enough for an API call or
 /// two. It must be short, since a leader gives up on an owner after some seconds. Items that a slow API server
 /// keeps waiting for longer stay in the journal for the next owner.
-const FLUSH: Duration = Duration::from_millis(100);
+const FLUSH_FOR: Duration = Duration::from_millis(100);
 
 type Writing = BoxFuture<'static, (Batch, Written)>;
 type Committing = BoxFuture<'static, (Vec<Ended>, Result<(), SubscriptionError>)>;
@@ -75,34 +75,34 @@ struct Queue {
     claimed: Arc<ClaimedBucket>,
     uid: IngestorUid,
     account: Arc<Account>,
-    more: Arc<Notify>,
-    changes: watch::Receiver<u64>,
-    gate: watch::Receiver<bool>,
+    wake_up: Arc<Notify>,
+    spec_changes: watch::Receiver<u64>,
+    write_gate: watch::Receiver<bool>,
     window: Window,
     /// Position of the last event that was taken into memory.
     cursor: Option<Position>,
-    exhausted: bool,
+    is_caught_up: bool,
     /// True if this task reads no more events, since it has left so many in the journal after failed writes. Until
     /// that changes, the Ingestor's other Observations can't be written either.
-    crowded: bool,
-    /// Last seen value of [`Ledger::freed`](pacing::account::Ledger), which counts how often the Ingestor's writes
+    is_crowded: bool,
+    /// Last seen value of [`Ledger::seen_recoveries`](pacing::account::Ledger), which counts how often the Ingestor's writes
     /// have worked again after failures. If it has risen since, this task tries its writes again.
-    freed: u64,
+    seen_recoveries: u64,
     /// When the oldest event in memory was accepted, as last reported for the metrics.
-    front: Option<Millis>,
-    room: Option<OwnedSemaphorePermit>,
+    oldest_event_at: Option<Millis>,
+    memory: Option<OwnedSemaphorePermit>,
     /// Permission to keep a few events in memory while writes fail, without counting them towards the memory's
     /// limit, so that other Ingestors can use the room: see [`Queue::try_release_memory`].
-    keeper_permit: Option<OwnedSemaphorePermit>,
+    unbudgeted_permit: Option<OwnedSemaphorePermit>,
     fetching: Option<BoxFuture<'static, Result<Fetched, SubscriptionError>>>,
     writing: FuturesUnordered<Writing>,
     acquiring: Option<BoxFuture<'static, Permit>>,
     permit: Option<Permit>,
-    ends: Vec<Ended>,
+    uncommitted: Vec<Ended>,
     committing: Option<Committing>,
     /// Earliest time to read events from the journal again, or to store outcomes there, after a failed call or an
     /// event that can't be processed yet.
-    not_before: Option<Instant>,
+    retry_at: Option<Instant>,
     /// When the Ingestor's `maxPerMinute` allows the next write, if the queue has to wait for it.
     paced_until: Option<Instant>,
     /// Set while this task keeps no events in memory, since none can be written soon. The inner value is when it
@@ -138,10 +138,10 @@ enum Event {
     Wrote(Batch, Written),
     Committed(Vec<Ended>, Result<(), SubscriptionError>),
     Granted(Permit),
-    More,
-    Changed,
-    Gate,
-    Time,
+    WakeUp,
+    SpecChanged,
+    GateMoved,
+    Timer,
     Draining,
     Stop,
 }
@@ -151,12 +151,12 @@ impl Queue {
         shared: Arc<Shared>,
         claimed: Arc<ClaimedBucket>,
         uid: IngestorUid,
-        more: Arc<Notify>,
+        wake_up: Arc<Notify>,
     ) -> Self {
         Self {
             account: shared.accounts.get_or_create(&uid),
-            changes: shared.ingestors.changes(),
-            gate: shared.gate.subscribe(),
+            spec_changes: shared.ingestors.changes(),
+            write_gate: shared.write_gate.subscribe(),
             phase: if claimed.draining.is_cancelled() {
                 Phase::Closing
             } else {
@@ -165,22 +165,22 @@ impl Queue {
             shared,
             claimed,
             uid,
-            more,
+            wake_up,
             window: Window::default(),
             cursor: None,
-            exhausted: false,
-            crowded: false,
-            freed: 0,
-            front: None,
-            room: None,
-            keeper_permit: None,
+            is_caught_up: false,
+            is_crowded: false,
+            seen_recoveries: 0,
+            oldest_event_at: None,
+            memory: None,
+            unbudgeted_permit: None,
             fetching: None,
             writing: FuturesUnordered::new(),
             acquiring: None,
             permit: None,
-            ends: Vec::new(),
+            uncommitted: Vec::new(),
             committing: None,
-            not_before: None,
+            retry_at: None,
             paced_until: None,
             parked: None,
         }
@@ -191,7 +191,7 @@ impl Queue {
         self.apply_rate_limit().await;
         loop {
             let now = self.shared.clock.instant();
-            self.not_before = self.not_before.filter(|at| *at > now);
+            self.retry_at = self.retry_at.filter(|at| *at > now);
             self.close_when_due(now);
             // Writes come first: they put aside what can't be written now, and the fetch reads on
             // past it.
@@ -203,17 +203,17 @@ impl Queue {
             }
             self.park_if_idle(now);
             self.publish_oldest_event(self.window.front());
-            match self.next().await {
+            match self.next_event().await {
                 Event::Fetched(outcome) => self.on_fetched(outcome),
                 Event::Wrote(batch, written) => self.on_written(batch, written),
                 Event::Committed(ends, outcome) => self.on_committed(ends, outcome),
                 Event::Granted(permit) => self.permit = Some(permit),
-                Event::More => self.on_more_events(),
-                Event::Changed => self.apply_rate_limit().await,
-                Event::Gate => {}
-                Event::Time => self.parked = None,
+                Event::WakeUp => self.on_more_events(),
+                Event::SpecChanged => self.apply_rate_limit().await,
+                Event::GateMoved => {}
+                Event::Timer => self.parked = None,
                 Event::Draining => {
-                    self.phase = Phase::Flushing(self.shared.clock.instant() + FLUSH);
+                    self.phase = Phase::Flushing(self.shared.clock.instant() + FLUSH_FOR);
                     // What the fetch would bring is the next owner's, and it may wait for room for
                     // long.
                     self.fetching = None;
@@ -224,7 +224,7 @@ impl Queue {
         }
     }
 
-    async fn next(&mut self) -> Event {
+    async fn next_event(&mut self) -> Event {
         let wake = self.next_wake();
         let (shared, claimed) = (Arc::clone(&self.shared), Arc::clone(&self.claimed));
         tokio::select! {
@@ -234,21 +234,21 @@ impl Queue {
             (ends, outcome) = optional(&mut self.committing) => Event::Committed(ends, outcome),
             outcome = optional(&mut self.fetching) => Event::Fetched(outcome),
             permit = optional(&mut self.acquiring) => Event::Granted(permit),
-            () = self.more.notified() => Event::More,
-            Ok(()) = self.changes.changed() => Event::Changed,
-            Ok(()) = self.gate.changed() => Event::Gate,
+            () = self.wake_up.notified() => Event::WakeUp,
+            Ok(()) = self.spec_changes.changed() => Event::SpecChanged,
+            Ok(()) = self.write_gate.changed() => Event::GateMoved,
             () = claimed.draining.cancelled(), if !self.is_draining() => Event::Draining,
-            () = sleep_until(&*shared.clock, wake) => Event::Time,
+            () = sleep_until(&*shared.clock, wake) => Event::Timer,
         }
     }
 
     /// Reports when the oldest of the Ingestor's events in this task's memory was accepted, for the metrics.
-    fn publish_oldest_event(&mut self, front: Option<Millis>) {
-        if std::mem::replace(&mut self.front, front) == front {
+    fn publish_oldest_event(&mut self, accepted_at: Option<Millis>) {
+        if std::mem::replace(&mut self.oldest_event_at, accepted_at) == accepted_at {
             return;
         }
         let mut ledger = self.account.lock();
-        match front {
+        match accepted_at {
             Some(at) => drop(ledger.fronts.insert(self.claimed.log.id, at)),
             None => drop(ledger.fronts.remove(&self.claimed.log.id)),
         }
@@ -258,56 +258,62 @@ impl Queue {
 
     fn start_fetch(&mut self, now: Instant) {
         self.publish_crowded();
-        let blocked = self.exhausted
+        let is_blocked = self.is_caught_up
             || self.fetching.is_some()
             || self.parked.is_some()
             || self.is_draining()
-            || self.window.passed_over() >= MOST_PASSED
-            || self.not_before.is_some_and(|at| at > now);
-        if blocked {
+            || self.window.passed_over() >= MAX_SKIPPED
+            || self.retry_at.is_some_and(|at| at > now);
+        if is_blocked {
             return;
         }
-        let (most, held) = {
+        let (max_records, is_held) = {
             let ledger = self.account.lock();
-            let most = ledger
+            let max_records = ledger
                 .pace
                 .within(now, Duration::from_secs(1), FETCH_RECORDS);
-            (most, ledger.holds.width(2) == 1)
+            (max_records, ledger.holds.width(2) == 1)
         };
         // A held Ingestor gets a few records, so that a probe has names to choose from; one with a
         // pace gets what can be written within a second. Else the window is refilled when half is
         // done, so that a fetch is worth its while.
-        let most = if held { most.min(PROBE_RECORDS) } else { most };
-        let Some(records) = NonZeroU32::new(most).filter(|_| self.has_room(most)) else {
+        let max_records = if is_held {
+            max_records.min(PROBE_RECORDS)
+        } else {
+            max_records
+        };
+        let Some(records) = NonZeroU32::new(max_records).filter(|_| self.has_room(max_records))
+        else {
             return;
         };
         let limit = FetchLimit {
             records,
             bytes: FETCH_BYTES,
         };
-        let room = if self.window.is_empty() {
+        let memory = if self.window.is_empty() {
             None
         } else {
-            let room = fetch::try_reserve_memory(&self.claimed, limit);
+            let memory = fetch::try_reserve_memory(&self.claimed, limit);
             // A queue that holds room doesn't wait for more: a log's many queues would all wait for
             // each other.
-            if room.is_none() && !self.try_release_memory(now) {
+            if memory.is_none() && !self.try_release_memory(now) {
                 return;
             }
-            room
+            memory
         };
         let (shared, claimed) = (Arc::clone(&self.shared), Arc::clone(&self.claimed));
         let range = (self.cursor, limit);
-        self.fetching = Some(fetch::fetch(shared, claimed, self.uid.clone(), range, room).boxed());
+        self.fetching =
+            Some(fetch::fetch(shared, claimed, self.uid.clone(), range, memory).boxed());
     }
 
     /// Reports for the Ingestor's status whether failed writes of some Observations keep all others waiting.
     fn publish_crowded(&mut self) {
-        let crowded = self.window.passed_over() >= MOST_PASSED;
-        if self.crowded != crowded && self.parked.is_none() {
-            self.crowded = crowded;
+        let is_crowded = self.window.passed_over() >= MAX_SKIPPED;
+        if self.is_crowded != is_crowded && self.parked.is_none() {
+            self.is_crowded = is_crowded;
             let (log, mut ledger) = (self.claimed.log.id, self.account.lock());
-            if crowded {
+            if is_crowded {
                 ledger.crowded.insert(log);
             } else {
                 ledger.crowded.remove(&log);
@@ -315,15 +321,15 @@ impl Queue {
         }
     }
 
-    /// Returns whether `most` more events fit into memory. To make room, the queue skips events that must wait
+    /// Returns whether `wanted` more events fit into memory. To make room, the queue skips events that must wait
     /// because an earlier write of the same Observation has failed.
-    fn has_room(&mut self, most: u32) -> bool {
-        let limited = most < FETCH_RECORDS;
-        let most = usize::try_from(most).unwrap_or(usize::MAX);
-        let fits = |window: &Window, held: usize| {
+    fn has_room(&mut self, wanted: u32) -> bool {
+        let is_paced = wanted < FETCH_RECORDS;
+        let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
+        let fits = |window: &Window, held_names: usize| {
             // Held names are no work for now, and each other name is one write.
-            let work = window.names().saturating_sub(held);
-            !is_full(window) && (work <= most || !limited)
+            let writes = window.names().saturating_sub(held_names);
+            !is_full(window) && (writes <= wanted || !is_paced)
         };
         if fits(&self.window, 0) {
             return true;
@@ -331,13 +337,13 @@ impl Queue {
         let account = Arc::clone(&self.account);
         let ledger = account.lock();
         let is_held = |name: &str| ledger.holds.attempts(name) > 0;
-        let passed = !ledger.holds.is_free() && self.window.pass_over(is_held);
-        let held = self.window.held(is_held);
+        let has_skipped = !ledger.holds.is_free() && self.window.pass_over(is_held);
+        let held_names = self.window.held(is_held);
         drop(ledger);
-        if passed {
+        if has_skipped {
             self.release_spare_memory();
         }
-        fits(&self.window, held)
+        fits(&self.window, held_names)
     }
 
     fn on_fetched(&mut self, outcome: Result<Fetched, SubscriptionError>) {
@@ -346,12 +352,15 @@ impl Queue {
             Err(error) => return self.on_subscription_error(&error),
         };
         self.claimed.log.mark_answered(self.shared.clock.instant());
-        let more = self.shared.slots.has_more(&self.uid, self.claimed.log.id);
-        self.exhausted = fetched.exhausted && !more;
-        if let Some(room) = fetched.room {
-            match &mut self.room {
-                Some(mine) => mine.merge(room),
-                None => self.room = Some(room),
+        let has_new_events = self
+            .shared
+            .slots
+            .has_new_events(&self.uid, self.claimed.log.id);
+        self.is_caught_up = fetched.is_caught_up && !has_new_events;
+        if let Some(memory) = fetched.memory {
+            match &mut self.memory {
+                Some(reserved) => reserved.merge(memory),
+                None => self.memory = Some(memory),
             }
         }
         for decided in fetched.decided {
@@ -362,7 +371,7 @@ impl Queue {
         self.wake_gathered();
         if let Some(trouble) = fetched.trouble {
             self.hold_writes("", &trouble);
-            self.not_before = self
+            self.retry_at = self
                 .account
                 .lock()
                 .holds
@@ -386,23 +395,23 @@ impl Queue {
 
     fn on_subscription_error(&mut self, error: &SubscriptionError) {
         if let Some(wait) = self.shared.on_subscription_error(&self.claimed.log, error) {
-            self.not_before = Some(self.shared.clock.instant() + wait);
+            self.retry_at = Some(self.shared.clock.instant() + wait);
         }
     }
 
     /// Gives the part of the memory budget back that the Ingestor's queue doesn't need.
     fn release_spare_memory(&mut self) {
-        let need = self.window.bytes().div_ceil(1_024);
-        if let Some(room) = &mut self.room {
-            let spare = room.num_permits().saturating_sub(need);
-            drop(room.split(spare));
+        let needed_kib = self.window.bytes().div_ceil(1_024);
+        if let Some(memory) = &mut self.memory {
+            let spare = memory.num_permits().saturating_sub(needed_kib);
+            drop(memory.split(spare));
         }
-        let room = self
-            .room
+        let memory = self
+            .memory
             .as_ref()
             .map_or(0, OwnedSemaphorePermit::num_permits);
-        if room >= need {
-            self.keeper_permit = None;
+        if memory >= needed_kib {
+            self.unbudgeted_permit = None;
         }
     }
 
@@ -410,12 +419,12 @@ impl Queue {
 
     fn start_commit(&mut self, now: Instant) {
         self.collect_outcomes();
-        let wait = self.not_before.is_some_and(|at| at > now) || !self.shared.is_gate_open();
-        if self.committing.is_some() || self.ends.is_empty() || wait {
+        let must_wait = self.retry_at.is_some_and(|at| at > now) || !self.shared.is_gate_open();
+        if self.committing.is_some() || self.uncommitted.is_empty() || must_wait {
             return;
         }
         let (claimed, uid) = (Arc::clone(&self.claimed), self.uid.clone());
-        let ends = std::mem::take(&mut self.ends);
+        let ends = std::mem::take(&mut self.uncommitted);
         let commit = async move {
             let call = claimed.log.begin_call(now);
             let outcome = claimed.subscription.commit(&uid, ends.clone()).await;
@@ -427,7 +436,7 @@ impl Queue {
 
     fn on_committed(&mut self, ends: Vec<Ended>, outcome: Result<(), SubscriptionError>) {
         if let Err(error) = outcome {
-            self.ends.splice(0..0, ends);
+            self.uncommitted.splice(0..0, ends);
             return self.on_subscription_error(&error);
         }
         self.claimed.log.mark_answered(self.shared.clock.instant());
@@ -456,7 +465,7 @@ impl Queue {
 /// Returns whether enough events are in memory for now: half of the maximum number or size. Once there are fewer,
 /// the next call to the journal fetches many events at once, which is worth its cost.
 fn is_full(window: &Window) -> bool {
-    window.len() >= MOST_RECORDS / 2
-        || window.items() >= MOST_ITEMS / 2
-        || window.bytes() >= MOST_BYTES / 2
+    window.len() >= MAX_RECORDS / 2
+        || window.items() >= MAX_ITEMS / 2
+        || window.bytes() >= MAX_BYTES / 2
 }

@@ -72,11 +72,11 @@ pub enum Scope {
 /// Maximum number of rounds in one attempt to write an Observation. Another round begins if somebody has changed
 /// the object, or deleted it and created it again, between two calls. After the last round, the write is tried
 /// again later, since such changes probably go on.
-const MOST_ROUNDS: usize = 4;
+const MAX_ROUNDS: usize = 4;
 
 /// Longest pause of all writes after the API server answered 429. Priority and fairness asks for a second or so.
 /// Longer waits apply to single Ingestors, so that one mistaken answer can't stop everything.
-const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 impl Writer {
     /// Creates a writer of Observations. Its calls go through `observations`, and each tells `limiter` how the API
@@ -133,8 +133,8 @@ impl Writer {
         let Some((first, rest)) = batch.items.split_first() else {
             return Written::default();
         };
-        let mut last = None;
-        for _ in 0..MOST_ROUNDS {
+        let mut last_conflict = None;
+        for _ in 0..MAX_ROUNDS {
             let attempt = match first.item.dedup {
                 DedupKind::Fingerprint { .. } if batch.items.iter().any(is_transition_event) => {
                     if !rest.is_empty() {
@@ -148,11 +148,13 @@ impl Writer {
                 DedupKind::Aggregate { .. } => self.aggregate(batch, first, rest).await,
             };
             let failure = match attempt {
-                Ok(ends) => return Written::all(ends),
+                Ok(ends) => return Written::finished(ends),
                 Err(failure) => failure,
             };
             match verdict(&failure) {
-                Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew => last = Some(failure),
+                Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew => {
+                    last_conflict = Some(failure)
+                }
                 Verdict::AskPlain if is_aggregate(first) && !rest.is_empty() => {
                     return Written::one_by_one();
                 }
@@ -166,7 +168,7 @@ impl Writer {
                 }
             }
         }
-        last.map_or_else(Written::default, |failure| {
+        last_conflict.map_or_else(Written::default, |failure| {
             Written::on_hold(HoldReason::Conflict, Scope::Name, &failure)
         })
     }
@@ -182,9 +184,9 @@ impl Writer {
         let mut ends = self.create_or_deduplicate(first, rest).await?;
         for (work, end) in std::iter::once(first).chain(rest).zip(&mut ends) {
             let is_reused = matches!(end, ItemEnd::Dead(letter) if *letter.reason == *DeadReason::KeyReused.as_str());
-            if let Some(other) = is_reused.then(|| object::with_own_id(work)).flatten() {
-                let made = self.create_or_deduplicate(&other, &[]).await?;
-                *end = made.into_iter().next().unwrap_or(ItemEnd::Deduplicated);
+            if let Some(renamed) = is_reused.then(|| object::with_own_id(work)).flatten() {
+                let retried = self.create_or_deduplicate(&renamed, &[]).await?;
+                *end = retried.into_iter().next().unwrap_or(ItemEnd::Deduplicated);
             }
         }
         Ok(ends)
@@ -234,8 +236,8 @@ impl Writer {
         match self.call(Verb::Get, read).await {
             Ok(object) => self.add_to_aggregate(batch, object).await,
             Err(failure) if verdict(&failure) == Verdict::BeginAnew => {
-                let more = rest.iter().map(|work| (work.id, &work.item.spec));
-                let spec = aggregate::add(first.item.spec.clone(), more);
+                let further = rest.iter().map(|work| (work.id, &work.item.spec));
+                let spec = aggregate::add(first.item.spec.clone(), further);
                 let stored = self.create(first, spec).await?;
                 Ok(outcomes_against(first, rest, &stored.metadata.annotations))
             }
@@ -255,19 +257,22 @@ impl Writer {
             .iter()
             .map(|work| outcome_against(work, annotations))
             .collect();
-        let open: Vec<&Work> = batch
+        let uncounted: Vec<&Work> = batch
             .items
             .iter()
             .filter(|work| !aggregate::covers(&object.spec.applied, work.id))
             .collect();
-        let Some(first) = open.first() else {
+        let Some(first) = uncounted.first() else {
             return Ok(ends);
         };
         let (namespace, name) = (&*first.home.namespace, first.item.name.as_str());
-        let body = object::with_sum(object, open.iter().map(|work| (work.id, &work.item.spec)));
+        let body = object::with_sum(
+            object,
+            uncounted.iter().map(|work| (work.id, &work.item.spec)),
+        );
         let updated = self.observations.update(namespace, name, body);
         self.call(Verb::Update, updated).await?;
-        for work in open {
+        for work in uncounted {
             self.record_latency(work);
         }
         Ok(ends)
@@ -277,10 +282,10 @@ impl Writer {
     /// place shows whether the refusal is about this one or about all.
     async fn diagnose_refusal(&self, work: &Work, failure: &Failure) -> Written {
         let (name, body) = object::plain_probe(work);
-        let tried = self.observations.dry_run(&work.home.namespace, &name, body);
-        let tried = self.call(Verb::DryRun, tried).await;
-        let cause = tried.as_ref().err().unwrap_or(failure);
-        match after_plain(tried.as_ref().copied()) {
+        let dry_run = self.observations.dry_run(&work.home.namespace, &name, body);
+        let dry_run = self.call(Verb::DryRun, dry_run).await;
+        let cause = dry_run.as_ref().err().unwrap_or(failure);
+        match after_plain(dry_run.as_ref().copied()) {
             Verdict::Dead(DeadReason::Refused) => {
                 Written::dead(std::slice::from_ref(work), DeadReason::Refused, failure)
             }
@@ -294,8 +299,8 @@ impl Writer {
     }
 
     fn record_latency(&self, work: &Work) {
-        let after = self.clock.now().since(work.accepted_at);
-        self.metrics.visible(after);
+        let latency = self.clock.now().since(work.accepted_at);
+        self.metrics.visible(latency);
     }
 
     /// Makes a call to the API server, and counts it. Its result affects how many writes may run at once.
@@ -315,8 +320,8 @@ impl Writer {
         if let Err(failure) = &outcome
             && failure.cause.code() == Some(429)
         {
-            let asked = failure.cause.retry_after().unwrap_or_default();
-            let pause = asked.clamp(Duration::from_millis(100), LONGEST_PAUSE);
+            let retry_after = failure.cause.retry_after().unwrap_or_default();
+            let pause = retry_after.clamp(Duration::from_millis(100), MAX_PAUSE);
             self.limiter.pause(now + pause);
         }
         outcome
@@ -326,13 +331,13 @@ impl Writer {
 /// Returns what the result of a call says about the API server's load; `None`: nothing. Only calls that write
 /// events as Observations count, since lists take long on an idle server, too. A plain 500 says nothing either: a
 /// webhook may have failed for one object.
-fn load_signal<T>(verb: Verb, outcome: &Result<T, Failure>, after: Duration) -> Option<Signal> {
+fn load_signal<T>(verb: Verb, outcome: &Result<T, Failure>, took: Duration) -> Option<Signal> {
     match verb {
         Verb::Create | Verb::Update | Verb::Get => {}
         Verb::DryRun | Verb::List | Verb::Patch | Verb::Delete => return None,
     }
     let Err(failure) = outcome else {
-        return Some(Signal::Answered(after));
+        return Some(Signal::Answered(took));
     };
     match &failure.cause {
         Cause::TimedOut(_) | Cause::Unreachable(_) => Some(Signal::Overloaded),
@@ -340,7 +345,7 @@ fn load_signal<T>(verb: Verb, outcome: &Result<T, Failure>, after: Duration) -> 
         Cause::Refused { code, .. } => match code {
             429 | 503 | 504 => Some(Signal::Overloaded),
             500..=599 => None,
-            _ => Some(Signal::Answered(after)),
+            _ => Some(Signal::Answered(took)),
         },
     }
 }
@@ -379,8 +384,8 @@ fn outcome_against(work: &Work, annotations: &BTreeMap<String, String>) -> ItemE
         let message = "it was refused before another item of its record made the observation";
         return dead_letter(work, DeadReason::Refused, message.to_owned());
     }
-    let is_other = |made_of: &str| made_of != payload && !work.is_rewritten;
-    if work.item.dedup == DedupKind::Event && annotation(PAYLOAD).is_none_or(is_other) {
+    let differs = |stored_payload: &str| stored_payload != payload && !work.is_rewritten;
+    if work.item.dedup == DedupKind::Event && annotation(PAYLOAD).is_none_or(differs) {
         let made_by = annotation(RECORD).unwrap_or("something else");
         return dead_letter(
             work,
@@ -404,7 +409,7 @@ pub(super) fn dead_letter(work: &Work, reason: DeadReason, message: String) -> I
 }
 
 impl Written {
-    const fn all(ends: Vec<ItemEnd>) -> Self {
+    const fn finished(ends: Vec<ItemEnd>) -> Self {
         Self {
             ends,
             trouble: None,
@@ -427,7 +432,7 @@ impl Written {
     /// Returns the result for a batch of events that all become dead letters, since retries can't help.
     pub(super) fn dead_letters(items: &[Work], reason: DeadReason, message: &str) -> Self {
         let ends = items.iter();
-        Self::all(
+        Self::finished(
             ends.map(|work| dead_letter(work, reason, message.to_owned()))
                 .collect(),
         )

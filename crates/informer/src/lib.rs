@@ -120,11 +120,11 @@ impl Informer {
                 return objects;
             }
             self.ask(clock.instant());
-            let wakes = self.feed.next_wakeup();
-            let wait = wakes.map(|at| at.saturating_duration_since(clock.instant()));
-            let room = self.feed.has_room();
+            let wake_at = self.feed.next_wakeup();
+            let wait = wake_at.map(|at| at.saturating_duration_since(clock.instant()));
+            let has_room = self.feed.has_room();
             tokio::select! {
-                event = self.next(room) => self.take(event, now(clock), rand::random()),
+                event = self.next(has_room) => self.take(event, now(clock), rand::random()),
                 () = tokio::time::sleep(wait.unwrap_or_default()), if wait.is_some() => {}
             }
         }
@@ -156,7 +156,7 @@ impl Informer {
             if let (Some(shared), Ask::Watch(after)) = (&self.shared, &ask)
                 && let Some(reader) = shared.join(&self.objects, *after, now)
             {
-                self.feed.on_watch_opened(reader.since());
+                self.feed.on_watch_opened(reader.opened_at());
                 self.watch = Some(Watch::Shared(reader));
                 return;
             }
@@ -164,12 +164,12 @@ impl Informer {
         }
     }
 
-    /// Waits for an answer of the API server or for a change from the watch. Changes are read only if `room` is
+    /// Waits for an answer of the API server or for a change from the watch. Changes are read only if `has_room` is
     /// true: the caller can take more objects. Nothing is lost if the future is dropped.
-    pub async fn next(&mut self, room: bool) -> InformerEvent {
+    pub async fn next(&mut self, has_room: bool) -> InformerEvent {
         tokio::select! {
             answer = optional(&mut self.request) => InformerEvent::Answer(answer),
-            event = next_watch_event(&mut self.watch), if room => event,
+            event = next_watch_event(&mut self.watch), if has_room => event,
         }
     }
 
@@ -192,7 +192,7 @@ impl Informer {
                 let reader = shared.join(&self.objects, after, now.instant);
                 let reader =
                     reader.unwrap_or_else(|| shared.open(&self.objects, after, lines, now.instant));
-                feed.on_watch_opened(reader.since());
+                feed.on_watch_opened(reader.opened_at());
                 self.watch = Some(Watch::Shared(reader));
             }
             InformerEvent::Answer(Answer::Found(found)) => feed.on_discovery(now, found),
@@ -216,14 +216,14 @@ fn now(clock: &dyn Clock) -> Now {
 /// Waits for the next change from a watch of the API server; for ever if none is open.
 async fn next_watch_event(watch: &mut Option<Watch>) -> InformerEvent {
     match watch {
-        Some(Watch::Own(lines)) => read(lines).await,
+        Some(Watch::Own(lines)) => read_event(lines).await,
         Some(Watch::Shared(reader)) => reader.next().await,
         None => std::future::pending().await,
     }
 }
 
 /// Waits for the next line of a watch. Nothing is lost if the future is dropped.
-async fn read(lines: &mut Lines<Body>) -> InformerEvent {
+async fn read_event(lines: &mut Lines<Body>) -> InformerEvent {
     match lines.next().await {
         Ok(Some(line)) => match object::change(&line) {
             Ok(change) => InformerEvent::Change(change),

@@ -10,13 +10,13 @@ use feed::{MOST_BYTES, Version, WATCH, WatchEvent};
 use kube::client::Body;
 use tokio::sync::watch;
 
-use super::{InformerEvent, read};
+use super::{InformerEvent, read_event};
 use ops::kube::lines::Lines;
 use resources::objects::Objects;
 
 /// Minimum time that a watch must still stay open for another informer to read it. When a watch ends without a change,
 /// its reader takes for granted that it was told of all that had changed before it began to read.
-const STAYS_OPEN: Duration = Duration::from_secs(15);
+const MIN_REMAINING: Duration = Duration::from_secs(15);
 
 /// Watches of the API server that informers share. An informer that reads more slowly than others gets a watch of its
 /// own.
@@ -27,7 +27,7 @@ pub struct SharedWatches(Arc<Mutex<Vec<Weak<SharedWatch>>>>);
 #[derive(Debug)]
 struct SharedWatch {
     objects: Objects,
-    since: Instant,
+    opened_at: Instant,
     lines: tokio::sync::Mutex<Lines<Body>>,
     recent: watch::Sender<Recent>,
 }
@@ -50,9 +50,9 @@ pub(super) struct Reader {
     watch: Arc<SharedWatch>,
     recent: watch::Receiver<Recent>,
     /// Number of changes that were read, or dropped before.
-    read: usize,
+    next_index: usize,
     /// The informer already has the changes up to this version.
-    after: Version,
+    after_version: Version,
 }
 
 impl SharedWatches {
@@ -60,11 +60,11 @@ impl SharedWatches {
     pub(super) fn join(&self, objects: &Objects, after: Version, now: Instant) -> Option<Reader> {
         let mut watches = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         watches.retain(|watch| watch.strong_count() > 0);
-        let mut open = watches.iter().filter_map(Weak::upgrade);
-        open.find_map(|watch| {
-            let age = now.saturating_duration_since(watch.since);
-            let serves = age + STAYS_OPEN < WATCH && watch.objects.covers(objects);
-            serves.then(|| Reader::new(watch, after)).flatten()
+        let mut live = watches.iter().filter_map(Weak::upgrade);
+        live.find_map(|watch| {
+            let age = now.saturating_duration_since(watch.opened_at);
+            let is_usable = age + MIN_REMAINING < WATCH && watch.objects.covers(objects);
+            is_usable.then(|| Reader::new(watch, after)).flatten()
         })
     }
 
@@ -74,7 +74,7 @@ impl SharedWatches {
         objects: &Objects,
         after: Version,
         lines: Lines<Body>,
-        since: Instant,
+        opened_at: Instant,
     ) -> Reader {
         let recent = Recent {
             changes: VecDeque::new(),
@@ -84,7 +84,7 @@ impl SharedWatches {
         };
         let watch = Arc::new(SharedWatch {
             objects: objects.clone(),
-            since,
+            opened_at,
             lines: lines.into(),
             recent: watch::Sender::new(recent),
         });
@@ -93,8 +93,8 @@ impl SharedWatches {
         Reader {
             recent: watch.recent.subscribe(),
             watch,
-            read: 0,
-            after,
+            next_index: 0,
+            after_version: after,
         }
     }
 }
@@ -102,7 +102,7 @@ impl SharedWatches {
 impl Reader {
     fn new(watch: Arc<SharedWatch>, after: Version) -> Option<Self> {
         let recent = watch.recent.subscribe();
-        let read = {
+        let next_index = {
             let recent = recent.borrow();
             let is_open = !matches!(
                 recent.changes.back(),
@@ -113,14 +113,14 @@ impl Reader {
         Some(Self {
             watch,
             recent,
-            read,
-            after,
+            next_index,
+            after_version: after,
         })
     }
 
     /// Returns when the watch was opened.
-    pub(super) fn since(&self) -> Instant {
-        self.watch.since
+    pub(super) fn opened_at(&self) -> Instant {
+        self.watch.opened_at
     }
 
     /// Waits for the next change. Nothing is lost if the future is dropped.
@@ -134,10 +134,10 @@ impl Reader {
                 _ = self.recent.changed() => {}
                 mut lines = self.watch.lines.lock() => {
                     if !self.recent.has_changed().unwrap_or_default() {
-                        let change = match read(&mut lines).await {
+                        let change = match read_event(&mut lines).await {
                             InformerEvent::Change(change) => Some(change),
                             InformerEvent::End => None,
-                            other @ (InformerEvent::Failed(_) | InformerEvent::Answer(_)) => Some(failed(format!("{other:?}"))),
+                            other @ (InformerEvent::Failed(_) | InformerEvent::Answer(_)) => Some(retry_event(format!("{other:?}"))),
                         };
                         self.watch.recent.send_modify(|recent| recent.push(change));
                     }
@@ -150,16 +150,16 @@ impl Reader {
     fn next_buffered(&mut self) -> Option<InformerEvent> {
         let recent = self.recent.borrow_and_update();
         loop {
-            let Some(next) = self.read.checked_sub(recent.dropped) else {
+            let Some(offset) = self.next_index.checked_sub(recent.dropped) else {
                 let message = "other readers of the watch are far ahead".to_owned();
-                return Some(InformerEvent::Change(failed(message)));
+                return Some(InformerEvent::Change(retry_event(message)));
             };
-            let change = recent.changes.get(next)?;
-            self.read += 1;
+            let change = recent.changes.get(offset)?;
+            self.next_index += 1;
             if change
                 .as_ref()
                 .and_then(version)
-                .is_none_or(|version| version > self.after)
+                .is_none_or(|version| version > self.after_version)
             {
                 return Some(
                     change
@@ -186,7 +186,7 @@ impl Recent {
 }
 
 /// Returns an error by which the informer asks the API server again, after a short wait.
-const fn failed(message: String) -> WatchEvent {
+const fn retry_event(message: String) -> WatchEvent {
     WatchEvent::Error { code: 500, message }
 }
 

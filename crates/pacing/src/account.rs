@@ -28,7 +28,7 @@ pub struct Accounts {
 #[derive(Debug, Default)]
 pub struct Account {
     ledger: Mutex<Ledger>,
-    writing: AtomicUsize,
+    writes_in_flight: AtomicUsize,
 }
 
 /// Marks a write of one of the Ingestor's Observations as under way, as long as this value exists. Writes are
@@ -40,7 +40,9 @@ pub struct Writing {
 
 impl Drop for Writing {
     fn drop(&mut self) {
-        self.account.writing.fetch_sub(1, Ordering::Relaxed);
+        self.account
+            .writes_in_flight
+            .fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -125,11 +127,11 @@ impl Accounts {
                 continue;
             };
             let ledger = account.lock();
-            let free = ledger.holds.is_free();
-            summary.held += usize::from(!free);
+            let is_free = ledger.holds.is_free();
+            summary.held += usize::from(!is_free);
             if ledger.holds.holds_all() || ledger.pace.check(now) != Permission::Now {
                 summary.idle.push(uid.clone());
-            } else if free {
+            } else if is_free {
                 let fronts = ledger.fronts.values().copied();
                 summary.front = summary.front.into_iter().chain(fronts).min();
             }
@@ -142,7 +144,7 @@ impl Account {
     /// Counts a write of the Ingestor's Observations as under way until the returned value is dropped.
     #[must_use]
     pub fn begin_write(self: &Arc<Self>) -> Writing {
-        self.writing.fetch_add(1, Ordering::Relaxed);
+        self.writes_in_flight.fetch_add(1, Ordering::Relaxed);
         Writing {
             account: Arc::clone(self),
         }
@@ -151,7 +153,7 @@ impl Account {
     /// Returns how many writes of the Ingestor's Observations are under way, over all journals.
     #[must_use]
     pub fn writes_in_flight(&self) -> usize {
-        self.writing.load(Ordering::Relaxed)
+        self.writes_in_flight.load(Ordering::Relaxed)
     }
 
     /// Locks what this account has stored about the Ingestor, such as its rate of writes and its failed writes. The

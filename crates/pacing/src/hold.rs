@@ -17,15 +17,15 @@ const FIRST_WAIT: Duration = Duration::from_millis(100);
 
 /// Number of Observation names whose writes fail, with no success in between, after which all writes of the
 /// Ingestor wait: one is bad luck, two may be a coincidence.
-const SEVERAL: usize = 3;
+const NAMES_TO_HOLD_ALL: usize = 3;
 
 /// Longest wait that the API server may ask for. Longer ones are cut, so that a mistaken header can't stop an
 /// Ingestor for a day.
-const LONGEST_ASKED: Duration = Duration::from_mins(2);
+const MAX_RETRY_AFTER: Duration = Duration::from_mins(2);
 
 /// Maximum number of an Ingestor's Observations that may wait after failed writes while its others are still
 /// written. If more of them fail, all writes of the Ingestor wait, so that memory is bounded.
-const MOST_NAMES: usize = 64;
+const MAX_HELD_NAMES: usize = 64;
 
 with_names! {
     /// Reason why writes of Observations wait after a failure, until they are tried again.
@@ -105,10 +105,10 @@ impl HoldReason {
 /// Pauses of one Ingestor's writes after failures: of single Observations, or of all its writes.
 #[derive(Clone, Debug, Default)]
 pub struct Holds {
-    ingestor: Option<Hold>,
-    names: BTreeMap<String, Hold>,
+    ingestor_hold: Option<Hold>,
+    name_holds: BTreeMap<String, Hold>,
     /// Names of the Observations whose writes have failed since the last success.
-    failing: Vec<String>,
+    failed_in_a_row: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -148,24 +148,24 @@ impl Hold {
         let same_kind = previous.filter(|hold| hold.reason.heals() == failed.reason.heals());
         let attempts = same_kind.map_or(0, |hold| hold.attempts).saturating_add(1);
         let wait = backoff(attempts, failed.reason.longest_wait(), jitter);
-        let asked = failed.retry_after.unwrap_or_default().min(LONGEST_ASKED);
+        let retry_after = failed.retry_after.unwrap_or_default().min(MAX_RETRY_AFTER);
         Self {
             reason: failed.reason,
             message: failed.message.to_owned(),
-            until: now + wait.max(asked),
+            until: now + wait.max(retry_after),
             attempts,
         }
     }
 }
 
-/// Returns how long to wait after `attempts` failed attempts. The wait doubles up to `longest`, and is random
+/// Returns how long to wait after `attempts` failed attempts. The wait doubles up to `max_wait`, and is random
 /// within its upper half, so that writes that failed together don't come back together.
 ///
 /// `jitter` is uniform in 0..1.
 #[must_use]
-pub fn backoff(attempts: u32, longest: Duration, jitter: f64) -> Duration {
+pub fn backoff(attempts: u32, max_wait: Duration, jitter: f64) -> Duration {
     let doublings = attempts.saturating_sub(1).min(16);
-    let wait = FIRST_WAIT.saturating_mul(1 << doublings).min(longest);
+    let wait = FIRST_WAIT.saturating_mul(1 << doublings).min(max_wait);
     wait.mul_f64(0.5 + jitter.clamp(0.0, 1.0) / 2.0)
 }
 
@@ -180,17 +180,21 @@ impl Holds {
         failed: Failed<'_>,
         jitter: f64,
     ) -> Option<&Hold> {
-        let hold = Hold::next(self.names.get(name), now, failed, jitter);
-        self.names.insert(name.to_owned(), hold);
-        if !self.failing.iter().any(|known| known == name) {
-            self.failing.push(name.to_owned());
+        let hold = Hold::next(self.name_holds.get(name), now, failed, jitter);
+        self.name_holds.insert(name.to_owned(), hold);
+        if !self
+            .failed_in_a_row
+            .iter()
+            .any(|failed_name| failed_name == name)
+        {
+            self.failed_in_a_row.push(name.to_owned());
         }
-        let too_many = self.names.len() > MOST_NAMES;
+        let too_many = self.name_holds.len() > MAX_HELD_NAMES;
         if too_many {
             self.evict_least_failed();
         }
-        let several = self.failing.len() >= SEVERAL || too_many;
-        (several || self.ingestor.is_some())
+        let must_hold_all = self.failed_in_a_row.len() >= NAMES_TO_HOLD_ALL || too_many;
+        (must_hold_all || self.ingestor_hold.is_some())
             .then(|| self.ingestor_failed(now, failed, jitter))
             .flatten()
     }
@@ -205,28 +209,28 @@ impl Holds {
         failed: Failed<'_>,
         jitter: f64,
     ) -> Option<&Hold> {
-        let current = self.ingestor.as_ref();
-        let began = current.is_none();
+        let current = self.ingestor_hold.as_ref();
+        let is_new = current.is_none();
         if current.is_none_or(|hold| hold.until <= now) {
-            self.ingestor = Some(Hold::next(current, now, failed, jitter));
+            self.ingestor_hold = Some(Hold::next(current, now, failed, jitter));
         }
-        self.failing.clear();
-        self.ingestor.as_ref().filter(|_| began)
+        self.failed_in_a_row.clear();
+        self.ingestor_hold.as_ref().filter(|_| is_new)
     }
 
     /// Records that the API server accepted a write of the Observation `name`. Returns whether that ended a pause
     /// for all writes of the Ingestor.
     pub fn succeeded(&mut self, name: &str) -> bool {
-        self.names.remove(name);
-        self.failing.clear();
-        self.ingestor.take().is_some()
+        self.name_holds.remove(name);
+        self.failed_in_a_row.clear();
+        self.ingestor_hold.take().is_some()
     }
 
     /// Returns when the Observation `name` may be written; `None`: at once.
     #[must_use]
     pub fn wait(&self, now: Instant, name: &str) -> Option<Instant> {
-        let ingestor = self.ingestor.as_ref().map(|hold| hold.until);
-        let named = self.names.get(name).map(|hold| hold.until);
+        let ingestor = self.ingestor_hold.as_ref().map(|hold| hold.until);
+        let named = self.name_holds.get(name).map(|hold| hold.until);
         ingestor.max(named).filter(|until| *until > now)
     }
 
@@ -235,30 +239,30 @@ impl Holds {
     /// Ingestor.
     #[must_use]
     pub fn attempts(&self, name: &str) -> u32 {
-        self.names.get(name).map_or(0, |hold| hold.attempts)
+        self.name_holds.get(name).map_or(0, |hold| hold.attempts)
     }
 
     fn evict_least_failed(&mut self) {
-        let least = self.names.iter().min_by_key(|(_, hold)| hold.attempts);
-        if let Some(name) = least.map(|(name, _)| name.clone()) {
-            self.names.remove(&name);
+        let least_failed = self.name_holds.iter().min_by_key(|(_, hold)| hold.attempts);
+        if let Some(name) = least_failed.map(|(name, _)| name.clone()) {
+            self.name_holds.remove(&name);
         }
     }
 
     /// Returns whether all writes of the Ingestor wait after failures.
     #[must_use]
     pub const fn holds_all(&self) -> bool {
-        self.ingestor.is_some()
+        self.ingestor_hold.is_some()
     }
 
     /// Returns how many writes of the Ingestor may be under way at once. If failures have stopped all its writes,
-    /// it is one, which tests whether they work again. Otherwise it is `otherwise`.
+    /// it is one, which tests whether they work again. Otherwise it is `usual`.
     #[must_use]
-    pub const fn width(&self, otherwise: usize) -> usize {
-        if self.ingestor.is_some() {
+    pub const fn width(&self, usual: usize) -> usize {
+        if self.ingestor_hold.is_some() {
             1
         } else {
-            otherwise
+            usual
         }
     }
 
@@ -267,14 +271,14 @@ impl Holds {
     /// failed most often.
     #[must_use]
     pub fn worst(&self) -> Option<&Hold> {
-        let names = || self.names.values().max_by_key(|hold| hold.attempts);
-        self.ingestor.as_ref().or_else(names)
+        let worst_name = || self.name_holds.values().max_by_key(|hold| hold.attempts);
+        self.ingestor_hold.as_ref().or_else(worst_name)
     }
 
     /// Returns true if all Observations of the Ingestor may be written, and none has to wait after a failed write.
     #[must_use]
     pub fn is_free(&self) -> bool {
-        self.ingestor.is_none() && self.names.is_empty()
+        self.ingestor_hold.is_none() && self.name_holds.is_empty()
     }
 }
 

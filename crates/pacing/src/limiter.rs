@@ -3,7 +3,7 @@
 //!
 //! Each queue waits with one request at a time, so the order of arrival is a round over the
 //! Ingestors that have work: a busy one can't crowd out a quiet one. An Ingestor whose calls hang
-//! can't either. It has at most `SHARE` times as many writes under way as it leaves places free,
+//! can't either. It has at most `SHARE_FACTOR` times as many writes under way as it leaves places free,
 //! and once it is held, it tries again from a separate pool.
 
 use std::{
@@ -21,12 +21,12 @@ use crate::pace::{Signal, Width};
 /// Keeps one Ingestor from using all the writes that a core may have under way at once: it may have at most this
 /// many times as many as are still free. If there may be 90 writes, one busy Ingestor gets 72 of them, and two get
 /// 40 each. So another Ingestor can always begin a write at once.
-const SHARE: usize = 4;
+const SHARE_FACTOR: usize = 4;
 
 /// Maximum number of trial writes under way, which test whether writes of a failing Ingestor work again. There are
 /// several, so that a few without an answer don't delay the trials of other Ingestors. Even all of them, in
 /// addition to the [least number of usual writes](Width), are no burden for the API server.
-const PROBES: usize = 8;
+const MAX_PROBES: usize = 8;
 
 #[derive(Debug)]
 pub struct Limiter {
@@ -41,10 +41,10 @@ struct State {
     width: Width,
     /// How many writes may be under way at once. This is the number of permits, free or in use, without those that
     /// will be destroyed after their use (`debt`).
-    granted: usize,
+    limit: usize,
     /// Number of permits that are still in use, but too many since fewer writes may be under way at once than
     /// before. When their writes end, they are destroyed instead of used again.
-    debt: usize,
+    surplus: usize,
     in_use: usize,
     paused_until: Option<Instant>,
 }
@@ -54,14 +54,14 @@ struct State {
 pub struct Permit {
     limiter: Arc<Limiter>,
     permit: Option<OwnedSemaphorePermit>,
-    probe: bool,
+    is_probe: bool,
 }
 
 impl Permit {
     /// Returns whether this permits a trial write, which tests whether writes of a failing Ingestor work again.
     #[must_use]
     pub const fn is_probe(&self) -> bool {
-        self.probe
+        self.is_probe
     }
 }
 
@@ -71,15 +71,15 @@ impl Limiter {
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
         let width = Width::new();
-        let granted = width.get();
+        let limit = width.get();
         Arc::new(Self {
-            permits: Arc::new(Semaphore::new(granted)),
-            probes: Arc::new(Semaphore::new(PROBES)),
+            permits: Arc::new(Semaphore::new(limit)),
+            probes: Arc::new(Semaphore::new(MAX_PROBES)),
             clock,
             state: Mutex::new(State {
                 width,
-                granted,
-                debt: 0,
+                limit,
+                surplus: 0,
                 in_use: 0,
                 paused_until: None,
             }),
@@ -95,7 +95,7 @@ impl Limiter {
         Permit {
             limiter: self,
             permit,
-            probe: false,
+            is_probe: false,
         }
     }
 
@@ -107,24 +107,24 @@ impl Limiter {
         Permit {
             limiter: self,
             permit,
-            probe: true,
+            is_probe: true,
         }
     }
 
-    /// Returns whether an Ingestor with `own` writes under way may begin another. It may always begin its first
+    /// Returns whether an Ingestor with `in_flight` writes under way may begin another. It may always begin its first
     /// one. It may begin more only while enough writes are left for other Ingestors.
     #[must_use]
-    pub fn has_room_for(&self, own: usize) -> bool {
-        if own == 0 {
+    pub fn has_room_for(&self, in_flight: usize) -> bool {
+        if in_flight == 0 {
             return true;
         }
         let state = self.state.lock();
-        let free = state.granted.saturating_sub(state.in_use);
-        free > 1 && own < SHARE * free
+        let free = state.limit.saturating_sub(state.in_use);
+        free > 1 && in_flight < SHARE_FACTOR * free
     }
 
     async fn wait_out_pause(&self) {
-        while let Some(wait) = self.pause_left() {
+        while let Some(wait) = self.remaining_pause() {
             tokio::time::sleep(wait).await;
         }
     }
@@ -140,21 +140,21 @@ impl Limiter {
         let now = self.clock.instant();
         let mut state = self.state.lock();
         let in_use = state.in_use;
-        let width = state.width.learn(now, in_use, signal);
-        let grow = width.saturating_sub(state.granted);
-        let shrink = state.granted.saturating_sub(width);
-        state.granted = width;
-        let forgiven = grow.min(state.debt);
-        state.debt -= forgiven;
-        self.permits.add_permits(grow - forgiven);
-        state.debt += shrink;
-        state.debt -= self.permits.forget_permits(state.debt);
+        let limit = state.width.learn(now, in_use, signal);
+        let grow = limit.saturating_sub(state.limit);
+        let shrink = state.limit.saturating_sub(limit);
+        state.limit = limit;
+        let reused = grow.min(state.surplus);
+        state.surplus -= reused;
+        self.permits.add_permits(grow - reused);
+        state.surplus += shrink;
+        state.surplus -= self.permits.forget_permits(state.surplus);
     }
 
     /// Returns how many writes to the API server may be under way at once.
     #[must_use]
     pub fn width(&self) -> usize {
-        self.state.lock().granted
+        self.state.lock().limit
     }
 
     /// Returns how many writes to the API server are under way, without the trial writes that test whether a
@@ -164,24 +164,24 @@ impl Limiter {
         self.state.lock().in_use
     }
 
-    fn pause_left(&self) -> Option<Duration> {
+    fn remaining_pause(&self) -> Option<Duration> {
         let until = self.state.lock().paused_until?;
-        let left = until.saturating_duration_since(self.clock.instant());
-        (left > Duration::ZERO).then_some(left)
+        let remaining = until.saturating_duration_since(self.clock.instant());
+        (remaining > Duration::ZERO).then_some(remaining)
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        if self.probe {
+        if self.is_probe {
             return;
         }
         let mut state = self.limiter.state.lock();
         state.in_use = state.in_use.saturating_sub(1);
-        if state.debt > 0
+        if state.surplus > 0
             && let Some(permit) = self.permit.take()
         {
-            state.debt -= 1;
+            state.surplus -= 1;
             permit.forget();
         }
     }
@@ -241,7 +241,7 @@ mod tests {
             tokio::time::advance(Duration::from_millis(20)).await;
             let state = limiter.state.lock();
             let sum = limiter.permits.available_permits() + held.len();
-            assert_eq!(sum, state.granted + state.debt);
+            assert_eq!(sum, state.limit + state.surplus);
         }
     }
 }

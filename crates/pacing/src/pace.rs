@@ -53,7 +53,7 @@ impl Pace {
             return Permission::Paused;
         }
         let burst = burst(per_minute).saturating_sub(MINUTE / per_minute);
-        match self.full_at.and_then(|full| full.checked_sub(burst)) {
+        match self.full_at.and_then(|full_at| full_at.checked_sub(burst)) {
             Some(at) if at > now => Permission::At(at),
             Some(_) | None => Permission::Now,
         }
@@ -62,23 +62,24 @@ impl Pace {
     /// Takes the token for one write.
     pub fn spend(&mut self, now: Instant) {
         if let Some(per_minute) = self.per_minute.filter(|n| *n > 0) {
-            let from = self.full_at.map_or(now, |full| full.max(now));
-            self.full_at = Some(from + MINUTE / per_minute);
+            let start = self.full_at.map_or(now, |full_at| full_at.max(now));
+            self.full_at = Some(start + MINUTE / per_minute);
         }
     }
 
-    /// Returns how many writes `maxPerMinute` allows from `now` on within `span`, at most `most`. So the core
+    /// Returns how many writes `maxPerMinute` allows from `now` on within `span`, at most `max_writes`. So the core
     /// fetches no more events than it can write soon.
     #[must_use]
-    pub fn within(&self, now: Instant, span: Duration, most: u32) -> u32 {
+    pub fn within(&self, now: Instant, span: Duration, max_writes: u32) -> u32 {
         let Some(per_minute) = self.per_minute.filter(|n| *n > 0) else {
-            return if self.is_paused() { 0 } else { most };
+            return if self.is_paused() { 0 } else { max_writes };
         };
-        let each = MINUTE / per_minute;
+        let interval = MINUTE / per_minute;
         let end = now + span + burst(per_minute);
-        let from = self.full_at.map_or(now, |full| full.max(now));
-        let room = end.saturating_duration_since(from);
-        u32::try_from(room.as_nanos() / each.as_nanos().max(1)).map_or(most, |n| n.min(most))
+        let start = self.full_at.map_or(now, |full_at| full_at.max(now));
+        let available = end.saturating_duration_since(start);
+        u32::try_from(available.as_nanos() / interval.as_nanos().max(1))
+            .map_or(max_writes, |n| n.min(max_writes))
     }
 }
 
@@ -86,20 +87,20 @@ impl Pace {
 /// second, or for the time of a single write if fewer than one a second are allowed. So a caller that comes a
 /// little late loses no writes, and in any minute there is at most a sixtieth more than `maxPerMinute`.
 fn burst(per_minute: u32) -> Duration {
-    let each = MINUTE / per_minute;
-    each.max(Duration::from_secs(1))
+    let interval = MINUTE / per_minute;
+    interval.max(Duration::from_secs(1))
 }
 
 /// How many writes to the API server may be under way at once: additive increase while they are answered in time,
 /// multiplicative decrease when the server says that it has too much, or gets slow.
 #[derive(Clone, Debug)]
 pub struct Width {
-    width: f64,
+    limit: f64,
     /// Moving mean of the API server's response time, in seconds.
     latency: Option<f64>,
     /// The number of writes at once isn't decreased again before this time, so that calls that were under way at
     /// the last decrease are answered first.
-    calm_until: Option<Instant>,
+    next_shrink_at: Option<Instant>,
 }
 
 /// Sign of the API server's load in the result of a call.
@@ -114,15 +115,15 @@ pub enum Signal {
 impl Width {
     /// How many writes to the API server are under way at once in the beginning. With 32 writes that take about 20
     /// ms each, there are up to 1,600 a second. An API server with two CPUs takes 1,100 to 1,600.
-    const START: f64 = 32.0;
+    const INITIAL: f64 = 32.0;
     /// Minimum number of writes at once: enough to notice the API server's recovery on several connections.
-    const LEAST: f64 = 4.0;
+    const MIN: f64 = 4.0;
     /// Maximum number of writes at once. An API server serves at most 200 mutating requests at once by default
     /// (`--max-mutating-requests-inflight`); others need some too.
-    const MOST: f64 = 128.0;
+    const MAX: f64 = 128.0;
     /// Mean response time of the API server, in seconds, above which more writes at once only make all wait longer.
     /// A write takes 5 to 20 ms on an idle server, and a request that arrives alone must be visible within 50 ms.
-    const SLOW: f64 = 0.100;
+    const SLOW_SECS: f64 = 0.100;
     /// Factor by which the number of writes at once shrinks when the API server says that it has too much.
     const BACK_OFF: f64 = 0.6;
     /// Factor by which the number of writes at once shrinks when the API server is slow.
@@ -133,9 +134,9 @@ impl Width {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            width: Self::START,
+            limit: Self::INITIAL,
             latency: None,
-            calm_until: None,
+            next_shrink_at: None,
         }
     }
 
@@ -146,38 +147,38 @@ impl Width {
         reason = "kept between LEAST and MOST, both small and positive"
     )]
     pub const fn get(&self) -> usize {
-        self.width as usize
+        self.limit as usize
     }
 
     /// Adjusts the maximum number of writes at once to how the API server answered one call (`signal`). `in_use` is
     /// how many writes were under way then. Returns the new maximum.
     pub fn learn(&mut self, now: Instant, in_use: usize, signal: Signal) -> usize {
         match signal {
-            Signal::Answered(after) => {
-                let after = after.as_secs_f64();
-                let mean = self.latency.unwrap_or(after);
-                let mean = mean + (after - mean) * Self::WEIGHT;
+            Signal::Answered(took) => {
+                let took = took.as_secs_f64();
+                let mean = self.latency.unwrap_or(took);
+                let mean = mean + (took - mean) * Self::WEIGHT;
                 self.latency = Some(mean);
-                if mean > Self::SLOW {
+                if mean > Self::SLOW_SECS {
                     self.shrink(now, Self::SLOW_DOWN, Duration::from_secs_f64(mean));
                 } else if in_use.saturating_mul(4) >= self.get().saturating_mul(3) {
                     // A width that isn't used says nothing about whether more would do. One
                     // Ingestor alone uses four fifths of it, three of the least four.
-                    self.width = (self.width + 1.0 / self.width).min(Self::MOST);
+                    self.limit = (self.limit + 1.0 / self.limit).min(Self::MAX);
                 }
             }
             Signal::Overloaded => {
-                let mean = Duration::from_secs_f64(self.latency.unwrap_or(Self::SLOW));
+                let mean = Duration::from_secs_f64(self.latency.unwrap_or(Self::SLOW_SECS));
                 self.shrink(now, Self::BACK_OFF, mean.max(Duration::from_millis(100)));
             }
         }
         self.get()
     }
 
-    fn shrink(&mut self, now: Instant, factor: f64, calm: Duration) {
-        if self.calm_until.is_none_or(|until| until <= now) {
-            self.width = (self.width * factor).max(Self::LEAST);
-            self.calm_until = Some(now + calm);
+    fn shrink(&mut self, now: Instant, factor: f64, cooldown: Duration) {
+        if self.next_shrink_at.is_none_or(|until| until <= now) {
+            self.limit = (self.limit * factor).max(Self::MIN);
+            self.next_shrink_at = Some(now + cooldown);
         }
     }
 }

@@ -35,7 +35,7 @@ struct Count {
     stored: u64,
     created: u64,
     /// Time of the API server's last answer. `None`: the next one is due, or under way.
-    counted: Option<Instant>,
+    counted_at: Option<Instant>,
 }
 
 impl Count {
@@ -43,20 +43,20 @@ impl Count {
         self.stored.saturating_add(self.created)
     }
 
-    /// Returns whether to count anew, where `most` Observations are allowed. If so, the count begins now.
-    fn is_due(&mut self, most: u64, now: Instant) -> bool {
-        let free = most.saturating_sub(self.sum());
+    /// Returns whether to count anew, where `allowed` Observations are allowed. If so, the count begins now.
+    fn is_due(&mut self, allowed: u64, now: Instant) -> bool {
+        let free = allowed.saturating_sub(self.sum());
         let every = if self.created.saturating_mul(RESERVE_DIVISOR) >= free {
             COUNT_AT_LIMIT_EVERY
         } else {
             COUNT_EVERY
         };
-        let is_due = self.counted.is_none_or(|at| now >= at + every);
+        let is_due = self.counted_at.is_none_or(|at| now >= at + every);
         if is_due {
             // The answer may contain these already. Those that are created from now on are added to it.
             self.stored = self.sum();
             self.created = 0;
-            self.counted = None;
+            self.counted_at = None;
         }
         is_due
     }
@@ -97,8 +97,9 @@ impl StorageLimit {
 
     /// Returns how many Observations a namespace may hold at the moment.
     const fn share(&self) -> u64 {
-        let most = self.max.saturating_add(self.max / RESERVE_DIVISOR);
-        most.saturating_sub(self.stored())
+        let hard_limit = self.max.saturating_add(self.max / RESERVE_DIVISOR);
+        hard_limit
+            .saturating_sub(self.stored())
             .saturating_mul(RESERVE_DIVISOR)
     }
 
@@ -125,13 +126,13 @@ impl StorageLimit {
 
     /// Returns the namespaces whose Observations are to be counted now; `None` stands for the whole cluster.
     pub fn due_for_count(&mut self, now: Instant) -> Vec<Option<String>> {
-        let all = self.total.is_due(self.max, now).then_some(None);
+        let cluster = self.total.is_due(self.max, now).then_some(None);
         let share = self.share();
         // Without any room, all wait, whatever they hold.
-        let some = self.namespaces.iter_mut().filter(|_| share > 0);
-        let some =
-            some.filter_map(|(name, count)| count.is_due(share, now).then(|| Some(name.clone())));
-        all.into_iter().chain(some).collect()
+        let namespaces = self.namespaces.iter_mut().filter(|_| share > 0);
+        let namespaces = namespaces
+            .filter_map(|(name, count)| count.is_due(share, now).then(|| Some(name.clone())));
+        cluster.into_iter().chain(namespaces).collect()
     }
 
     /// Takes the API server's answer for one of the namespaces that [`Self::due_for_count`] has returned. Without an answer,
@@ -143,7 +144,7 @@ impl StorageLimit {
         };
         if let Some(count) = count {
             count.stored = stored;
-            count.counted = Some(now);
+            count.counted_at = Some(now);
         }
         if !self.is_near() {
             self.namespaces.clear();

@@ -15,11 +15,11 @@ use ops::kube::{
 
 /// How long to wait for the beginning of a log. Servers answer only once there is a first line, so a log without
 /// lines is requested again and again.
-const QUIET: Duration = Duration::from_secs(15);
+const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The longest line, in bytes; a longer one is cut. Each log that is open may have one in memory, so that 500 logs
 /// take 128 MiB at most.
-const LINE: usize = 256 * 1024;
+const MAX_LINE_BYTES: usize = 256 * 1024;
 
 /// Reads the logs of a namespace's containers. It impersonates a user, such as a service account of that namespace,
 /// and so can read only what this user may read.
@@ -64,11 +64,11 @@ impl Logs {
             uri += "&sinceTime=";
             uri.extend(since.to_string().bytes().map(percent));
         }
-        for (set, parameter) in [
+        for (is_set, parameter) in [
             (log.follow, "&follow=true"),
             (log.previous, "&previous=true"),
         ] {
-            if set {
+            if is_set {
                 uri += parameter;
             }
         }
@@ -92,9 +92,10 @@ impl Logs {
     /// # Errors
     /// The log has no line yet, the user may not read it, or the API server gives no usable answer.
     pub async fn open(self, log: Log) -> Result<Lines<Body>, Unread> {
-        let answer = tokio::time::timeout(QUIET, self.begin(self.stream_uri(&log))).await;
+        let answer =
+            tokio::time::timeout(FIRST_LINE_TIMEOUT, self.begin(self.stream_uri(&log))).await;
         let answer = answer.map_err(|_elapsed| Unread::Quiet)??;
-        let lines = Lines::new(answer.into_body()).cut_at(LINE);
+        let lines = Lines::new(answer.into_body()).cut_at(MAX_LINE_BYTES);
         // One that is followed may break off in the midst of a line without a sign of it, and is read again.
         Ok(lines.with_rest(!log.follow))
     }
@@ -106,7 +107,7 @@ impl Logs {
     /// The log can't be read, as in [`open`](Self::open).
     pub async fn check(self, pod: Box<str>, container: Box<str>) -> Result<(), Unread> {
         let uri = self.uri(&pod, &container) + "&tailLines=0";
-        let answer = tokio::time::timeout(QUIET, self.begin(uri)).await;
+        let answer = tokio::time::timeout(FIRST_LINE_TIMEOUT, self.begin(uri)).await;
         answer.map_err(|_elapsed| Unread::Quiet)?.map(drop)
     }
 }

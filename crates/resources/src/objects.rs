@@ -68,10 +68,10 @@ impl Which {
     }
 
     fn path(&self) -> String {
-        let (served, resource) = (self.group_version_path(), &self.resource);
+        let (prefix, resource) = (self.group_version_path(), &self.resource);
         match &self.namespace {
-            Some(namespace) => format!("{served}/namespaces/{namespace}/{resource}"),
-            None => format!("{served}/{resource}"),
+            Some(namespace) => format!("{prefix}/namespaces/{namespace}/{resource}"),
+            None => format!("{prefix}/{resource}"),
         }
     }
 
@@ -156,7 +156,13 @@ impl Objects {
             ..which.clone()
         };
         let mut fields = self.which.fields.split(',');
-        let selects = |field: &str| other.which.fields.split(',').any(|one| one == field);
+        let selects = |field: &str| {
+            other
+                .which
+                .fields
+                .split(',')
+                .any(|other_field| other_field == field)
+        };
         self.users == other.users
             && without_fields(&self.which) == without_fields(&other.which)
             && fields.all(|field| field.is_empty() || selects(field))
@@ -243,13 +249,13 @@ fn interpret_error(
 }
 
 fn find_resource(body: &[u8], resource: &str) -> Found {
-    let served: ApiResourceList = serde_json::from_slice(body).unwrap_or_default();
-    let found = served.resources.iter().find(|one| one.name == *resource);
+    let list: ApiResourceList = serde_json::from_slice(body).unwrap_or_default();
+    let found = list.resources.iter().find(|entry| entry.name == *resource);
     let Some(found) = found else {
         return Found::Nothing;
     };
-    let has = |verb: &str| found.verbs.iter().flatten().any(|one| one == verb);
-    if has("list") && has("watch") {
+    let has_verb = |verb: &str| found.verbs.iter().flatten().any(|entry| entry == verb);
+    if has_verb("list") && has_verb("watch") {
         Found::Kind {
             namespaced: found.namespaced,
         }

@@ -190,9 +190,9 @@ impl Observations {
     /// Reads one page of the Observations of all namespaces.
     ///
     /// # Errors
-    /// The token `after` is too old (410), or the API server gives no usable answer.
-    pub async fn page(&self, limit: u32, after: Option<&str>) -> Result<Page, Failure> {
-        self.selected(None, "", limit, after).await
+    /// The token `token` is too old (410), or the API server gives no usable answer.
+    pub async fn page(&self, limit: u32, token: Option<&str>) -> Result<Page, Failure> {
+        self.selected(None, "", limit, token).await
     }
 
     /// Reads one page of the Observations of a namespace, or of all, that `query` selects, such as
@@ -205,13 +205,13 @@ impl Observations {
         namespace: Option<&str>,
         query: &str,
         limit: u32,
-        after: Option<&str>,
+        token: Option<&str>,
     ) -> Result<Page, Failure> {
         let path = Observation::url_path(&(), namespace);
         let mut uri = format!("{path}?limit={limit}{query}");
-        if let Some(after) = after {
+        if let Some(token) = token {
             uri.push_str("&continue=");
-            uri.extend(after.bytes().map(percent));
+            uri.extend(token.bytes().map(percent));
         }
         let call = Call::new(Verb::List, "observations", uri);
         let (page, date): (Page, _) = call::send_for_dated(&self.client, call).await?;
@@ -232,13 +232,13 @@ impl Observations {
     /// Opens `count` connections to the API server in advance, by as many cheap requests at once. They stay open
     /// for later calls.
     pub async fn connect(&self, count: usize) {
-        let asking = (0..count).map(|_| {
+        let requests = (0..count).map(|_| {
             let call = Call::new(Verb::Get, "version", "/version");
             call::send(&self.client, call)
         });
         // The answers don't matter: each came over a connection. One that can't be opened now is
         // made later.
-        drop(join_all(asking).await);
+        drop(join_all(requests).await);
     }
 
     /// Reads the UID of the namespace `name` with a quorum read.

@@ -18,7 +18,7 @@ use ops::kube::{
 pub const ACCOUNT: &str = "zen-remediator";
 
 /// Number of Jobs in a page of a list.
-const PAGE: usize = 500;
+const PAGE_SIZE: usize = 500;
 
 /// Changes objects with the rights of a namespace's remediations: there those of its service account
 /// `zen-remediator`, and elsewhere those of an account in the core's namespace.
@@ -69,20 +69,21 @@ impl Remediator {
             Some((group, _)) => (group, format!("/apis/{version}")),
             None => ("", format!("/api/{version}")),
         };
-        let call = call(Verb::Get, version, root.clone(), &Value::Null);
-        let served: ApiResourceList = match call::send_for(&self.client, call).await {
-            Ok(served) => served,
+        let call = json_call(Verb::Get, version, root.clone(), &Value::Null);
+        let list: ApiResourceList = match call::send_for(&self.client, call).await {
+            Ok(list) => list,
             Err(failure) if failure.cause.code() == Some(404) => return Ok(None),
             Err(failure) => return Err(failure),
         };
-        let is_it = |one: &&ApiResource| one.kind == target.kind && !one.name.contains('/');
-        let Some(found) = served.resources.iter().find(is_it) else {
+        let is_target_kind =
+            |entry: &&ApiResource| entry.kind == target.kind && !entry.name.contains('/');
+        let Some(found) = list.resources.iter().find(is_target_kind) else {
             return Ok(None);
         };
         let (resource, name) = (&found.name, &target.name);
         let namespace = target.namespace.as_ref().unwrap_or(&self.namespace);
         let namespace = found.namespaced.then(|| namespace.clone());
-        let (place, within) = match &namespace {
+        let (title_prefix, namespace_path) = match &namespace {
             Some(namespace) => (format!("{namespace}/"), format!("/namespaces/{namespace}")),
             None => (String::new(), String::new()),
         };
@@ -92,10 +93,10 @@ impl Remediator {
             format!("{resource}.{group}")
         };
         Ok(Some(Found {
-            title: format!("{kind} {place}{name}"),
+            title: format!("{kind} {title_prefix}{name}"),
             group: group.to_owned(),
             resource: resource.clone(),
-            uri: format!("{root}{within}/{resource}/{name}"),
+            uri: format!("{root}{namespace_path}/{resource}/{name}"),
             namespace,
         }))
     }
@@ -123,7 +124,7 @@ impl Remediator {
         let title = self.batch("jobs", name).title;
         let jobs = self.batch("jobs", "");
         let uri = format!("{}?fieldManager={FIELD_MANAGER}", jobs.uri);
-        let call = call(Verb::Create, &title, uri, job);
+        let call = json_call(Verb::Create, &title, uri, job);
         self.send(&jobs, call).await.map(drop)
     }
 
@@ -135,16 +136,16 @@ impl Remediator {
     pub async fn unfinished(&self, rule: &str, completions: u64) -> Result<usize, Failure> {
         let jobs = self.batch("jobs", "");
         let label = RULE_LABEL.replace('/', "%2F");
-        let which = format!(
-            "labelSelector={label}%3D{rule}&fieldSelector=status.successful%21%3D{completions}&limit={PAGE}"
+        let query = format!(
+            "labelSelector={label}%3D{rule}&fieldSelector=status.successful%21%3D{completions}&limit={PAGE_SIZE}"
         );
         let (mut count, mut token) = (0, String::new());
         loop {
-            let uri = format!("{}?{which}&continue={token}", jobs.uri);
-            let page = call(Verb::List, "jobs.batch", uri, &Value::Null);
+            let uri = format!("{}?{query}&continue={token}", jobs.uri);
+            let page = json_call(Verb::List, "jobs.batch", uri, &Value::Null);
             let page = self.send(&jobs, page).await?;
-            let all = page.pointer("/items").and_then(Value::as_array);
-            count += all
+            let items = page.pointer("/items").and_then(Value::as_array);
+            count += items
                 .into_iter()
                 .flatten()
                 .filter(|job| !has_ended(job))
@@ -162,7 +163,7 @@ impl Remediator {
     /// # Errors
     /// The API server refuses the request, or the object doesn't exist (404).
     pub async fn read(&self, found: &Found) -> Result<Value, Failure> {
-        let call = call(Verb::Get, &found.title, found.uri.clone(), &Value::Null);
+        let call = json_call(Verb::Get, &found.title, found.uri.clone(), &Value::Null);
         self.send(found, call).await
     }
 
@@ -182,7 +183,7 @@ impl Remediator {
             "{}?fieldManager={FIELD_MANAGER}&fieldValidation=Strict{trial}",
             found.uri
         );
-        let call = call(Verb::Patch, &found.title, uri, patch);
+        let call = json_call(Verb::Patch, &found.title, uri, patch);
         self.send(found, call).await
     }
 
@@ -198,7 +199,7 @@ impl Remediator {
             "apiVersion": "v1", "kind": "DeleteOptions", "dryRun": trial,
             "preconditions": { "uid": uid }, "propagationPolicy": "Background",
         });
-        let call = call(Verb::Delete, &found.title, found.uri.clone(), &options);
+        let call = json_call(Verb::Delete, &found.title, found.uri.clone(), &options);
         self.send(found, call).await.map(drop)
     }
 
@@ -219,16 +220,16 @@ impl Remediator {
 /// Returns whether a Job has succeeded or failed.
 fn has_ended(job: &Value) -> bool {
     let conditions = job.pointer("/status/conditions").and_then(Value::as_array);
-    conditions.into_iter().flatten().any(|one| {
-        let is = |field: &str, values: &[&str]| {
-            let value = one.get(field).and_then(Value::as_str);
+    conditions.into_iter().flatten().any(|condition| {
+        let has_value = |field: &str, values: &[&str]| {
+            let value = condition.get(field).and_then(Value::as_str);
             value.is_some_and(|value| values.contains(&value))
         };
-        is("type", &["Complete", "Failed"]) && is("status", &["True"])
+        has_value("type", &["Complete", "Failed"]) && has_value("status", &["True"])
     })
 }
 
-fn call(verb: Verb, object: &str, uri: String, body: &Value) -> Call {
+fn json_call(verb: Verb, object: &str, uri: String, body: &Value) -> Call {
     let mut call = Call::new(verb, object, uri);
     if verb == Verb::Patch {
         call.content_type = MERGE_PATCH;

@@ -28,7 +28,7 @@ async fn deliver(bench: &Gateways, gateway: usize, id: u8, items: &[&str]) {
     let mut event = bench.event(gateway, &id, &body).await;
     event.key = Some(delivery_key(id));
     bench.accept(gateway, event).await;
-    bench.done(gateway).await;
+    bench.until_processed(gateway).await;
 }
 
 /// Returns the field `count` and the event type of each Observation, such as "20 push".

@@ -123,11 +123,11 @@ struct Run {
     rig: Rig,
     engines: Vec<Handle>,
     uid: IngestorUid,
-    at: Millis,
+    accepted_at: Millis,
     deleted: bool,
     /// The journal's event counters at the time when all events were processed. They are kept here because the
     /// journal may forget a deleted Ingestor that has no more events. `None`: they have not been read yet.
-    over: Option<Tally>,
+    final_tally: Option<Tally>,
 }
 
 async fn run(inputs: &[Input], disturbances: &[Disturbance]) -> Outcome {
@@ -139,24 +139,24 @@ async fn run(inputs: &[Input], disturbances: &[Disturbance]) -> Outcome {
         rig,
         engines,
         uid: uid_of(&ingestor),
-        at: Millis(1_767_225_600_000),
+        accepted_at: Millis(1_767_225_600_000),
         deleted: false,
-        over: None,
+        final_tally: None,
     };
-    let mut coming = inputs.iter();
+    let mut remaining = inputs.iter();
     let chunk = inputs.len().div_ceil(disturbances.len().max(1)).max(1);
     for disturbance in disturbances {
-        for input in coming.by_ref().take(chunk) {
+        for input in remaining.by_ref().take(chunk) {
             run.accept(input).await;
         }
         if matches!(disturbance, Disturbance::Delete) {
-            for input in coming.by_ref() {
+            for input in remaining.by_ref() {
                 run.accept(input).await;
             }
         }
         run.disturb(disturbance).await;
     }
-    for input in coming {
+    for input in remaining {
         run.accept(input).await;
     }
     run.outcome().await
@@ -172,8 +172,8 @@ impl Run {
         let id = format!("e{}", input.event_id);
         // Disturbances stretch the simulated time. When an event was accepted is part of the
         // outcome, so it doesn't follow that clock.
-        self.at.0 += 250;
-        let event = event(self.at, &self.uid, digest, &id, &body(input));
+        self.accepted_at.0 += 250;
+        let event = event(self.accepted_at, &self.uid, digest, &id, &body(input));
         accepted(self.rig.journal.append(event).await);
     }
 
@@ -188,8 +188,8 @@ impl Run {
             }
             Disturbance::PowerCut => {
                 let tally = self.rig.journal.tally(&self.uid);
-                if self.deleted && tally.backlog == 0 && self.over.is_none() {
-                    self.over = Some(tally);
+                if self.deleted && tally.backlog == 0 && self.final_tally.is_none() {
+                    self.final_tally = Some(tally);
                 }
                 self.stop_engines();
                 self.rig.cut_power().await;
@@ -226,7 +226,7 @@ impl Run {
             self.engines.push(self.rig.engine().await);
         }
         let tally = self.rig.finished(&self.uid).await;
-        let mut tally = self.over.unwrap_or(tally);
+        let mut tally = self.final_tally.unwrap_or(tally);
         tally.last_accepted_at = None;
         let mut objects = BTreeMap::new();
         for object in self.rig.observations().await {

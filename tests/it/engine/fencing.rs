@@ -64,29 +64,29 @@ impl Traffic {
 #[tokio::test(start_paused = true)]
 async fn moves_lose_and_double_nothing() {
     let mut rig = Rig::new().await;
-    let mut ones = Vec::new();
+    let mut traffics = Vec::new();
     for n in 0..6 {
         let dedup = match n % 3 {
             0 => json!({ "strategy": "event" }),
             1 => json!({ "strategy": "fingerprint", "fields": ["eventType"], "window": "24h" }),
             _ => json!({ "strategy": "aggregate", "fields": ["eventType"], "window": "24h" }),
         };
-        ones.push(Traffic::new(&rig, &format!("i{n}"), json!({ "dedup": dedup })).await);
+        traffics.push(Traffic::new(&rig, &format!("i{n}"), json!({ "dedup": dedup })).await);
     }
     let mut pair = [replica(&mut rig, "a#1"), replica(&mut rig, "b#1")];
     let mut owner = BTreeMap::new();
     let mut epoch = 1;
-    for (n, one) in ones.iter().enumerate() {
+    for (n, one) in traffics.iter().enumerate() {
         pair[n % 2].engine.own(&[(one.bucket, Epoch(epoch))]);
         owner.insert(one.bucket, (n % 2, epoch));
     }
     for round in 0_u64..50 {
-        let moved = usize::try_from(round).unwrap() % ones.len();
-        for one in &mut ones {
+        let moved = usize::try_from(round).unwrap() % traffics.len();
+        for one in &mut traffics {
             one.append(&rig, 11).await;
         }
         sleep(Duration::from_millis(3 * (round % 9))).await;
-        let bucket = ones[moved].bucket;
+        let bucket = traffics[moved].bucket;
         let (from, at) = owner[&bucket];
         epoch += 1;
         match round % 3 {
@@ -110,12 +110,12 @@ async fn moves_lose_and_double_nothing() {
             }
         }
         owner.insert(bucket, (1 - from, epoch));
-        for one in &ones {
+        for one in &traffics {
             assert_tally_adds_up(&rig.journal.tally(&one.uid));
         }
     }
     let mut made = BTreeMap::new();
-    for one in &ones {
+    for one in &traffics {
         let tally = rig.finished(&one.uid).await;
         assert_tally_adds_up(&tally);
         assert_eq!((tally.requests, tally.dead_lettered), (one.accepted, 0));
@@ -127,7 +127,7 @@ async fn moves_lose_and_double_nothing() {
         *objects += 1;
         *counted += u64::try_from(object.spec.count).unwrap();
     }
-    for (n, one) in ones.iter().enumerate() {
+    for (n, one) in traffics.iter().enumerate() {
         let (tally, objects, counted) = &made[&*one.uid.0];
         assert_eq!(tally.observed, *objects, "each observation once");
         match n % 3 {
@@ -148,8 +148,8 @@ async fn history(rig: &Rig, count: usize) -> Vec<(String, Option<IngestorStatus>
     while all.len() < count {
         let next = tokio::time::timeout(Duration::from_secs(60), watch.next()).await;
         let Ok(Some(event)) = next else { break };
-        if let WatchEvent::Added(one) | WatchEvent::Modified(one) = event.unwrap() {
-            all.push((one.name_any(), one.status));
+        if let WatchEvent::Added(ingestor) | WatchEvent::Modified(ingestor) = event.unwrap() {
+            all.push((ingestor.name_any(), ingestor.status));
         }
     }
     all
@@ -193,18 +193,18 @@ async fn only_owner_writes_status() {
 }
 
 async fn versions(rig: &Rig) -> BTreeMap<String, Option<String>> {
-    let version = |one: &Ingestor| (one.name_any(), one.resource_version());
+    let version = |ingestor: &Ingestor| (ingestor.name_any(), ingestor.resource_version());
     rig.ingestors().items().await.iter().map(version).collect()
 }
 
 #[tokio::test(start_paused = true)]
 async fn taking_over_writes_nothing_by_itself() {
     let mut rig = Rig::new().await;
-    let mut ones = Vec::new();
+    let mut traffics = Vec::new();
     for n in 0..40 {
         let mut one = Traffic::new(&rig, &format!("i{n}"), json!({})).await;
         one.append(&rig, 3).await;
-        ones.push(one);
+        traffics.push(one);
     }
     let first = replica(&mut rig, "a#1");
     first.own_all(1);
@@ -212,13 +212,13 @@ async fn taking_over_writes_nothing_by_itself() {
     let before = versions(&rig).await;
     let mut second = replica(&mut rig, "b#1");
     second.own_all(2);
-    for one in &ones {
+    for one in &traffics {
         first.engine.drop_buckets(&[one.bucket]);
     }
     sleep(Duration::from_mins(2)).await;
     assert_eq!(versions(&rig).await, before);
     assert_eq!(second.notices().await, []);
-    ones[7].append(&rig, 1).await;
+    traffics[7].append(&rig, 1).await;
     until_owned_by(&rig, "i7", "b#1", 2).await;
     let counters = rig.status("i7").await.unwrap().counters.unwrap();
     assert_eq!((counters.accepted, counters.observed), (4, 4));

@@ -79,11 +79,11 @@ impl Link {
         &self.calls
     }
 
-    async fn cross(&self) -> Result<(), SubscriptionError> {
+    async fn transmit(&self) -> Result<(), SubscriptionError> {
         let mut state = self.state.subscribe();
         loop {
-            let now = *state.borrow_and_update();
-            match now {
+            let current = *state.borrow_and_update();
+            match current {
                 State::Up(Duration::ZERO) => return Ok(()),
                 State::Up(delay) => {
                     sleep(delay).await;
@@ -108,7 +108,7 @@ impl Interceptor for Link {
             Call::Append | Call::Ready | Call::Fetch(..) | Call::Oldest => None,
         };
         async move {
-            self.cross().await?;
+            self.transmit().await?;
             if let Some(counter) = counter {
                 counter.fetch_add(1, Ordering::SeqCst);
             }
@@ -120,7 +120,7 @@ impl Interceptor for Link {
     fn breaks(&self) -> BoxFuture<'_, SubscriptionError> {
         async {
             let mut state = self.state.subscribe();
-            let broken = state.wait_for(|now| *now == State::Broken).await;
+            let broken = state.wait_for(|current| *current == State::Broken).await;
             drop(broken.unwrap());
             SubscriptionError::Unreachable("the link has broken".into())
         }

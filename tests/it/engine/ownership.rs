@@ -40,7 +40,7 @@ async fn until_at_work(bench: &Gateways, events: u64) {
 }
 
 /// Returns the sum of the field `count` over all Observations.
-async fn counted(rig: &Rig) -> u64 {
+async fn total_count(rig: &Rig) -> u64 {
     let all = rig.observations().await;
     all.iter().map(|one| one.spec.count as u64).sum()
 }
@@ -57,17 +57,21 @@ async fn lost_log_delays_no_other() {
         let (bench, _replica) = owning_all(json!({})).await;
         for log in 0..3 {
             bench.accept_many(log, &format!("first{log}-"), 10).await;
-            bench.done(log).await;
+            bench.until_processed(log).await;
         }
         bench.links[1].set(state);
         for log in 0..3 {
             bench.accept_many(log, &format!("second{log}-"), 300).await;
         }
-        within(2_000, join(bench.done(0), bench.done(2))).await;
+        within(
+            2_000,
+            join(bench.until_processed(0), bench.until_processed(2)),
+        )
+        .await;
         sleep(Duration::from_secs(20)).await;
         assert_eq!(bench.backlog(1), 300, "{state:?}");
         bench.links[1].set(UP);
-        within(3_000, bench.done(1)).await;
+        within(3_000, bench.until_processed(1)).await;
         assert_eq!(bench.observations().await.len(), 930);
         bench.close().await;
     }
@@ -82,13 +86,13 @@ async fn logs_attach_and_detach() {
     sleep(Duration::from_secs(5)).await;
     assert_eq!(bench.backlog(0), 5);
     replica.engine.attach(bench.links[0].source());
-    bench.done(0).await;
+    bench.until_processed(0).await;
     replica.engine.detach(bench.journals[0].log());
     bench.accept_many(0, "f", 5).await;
     sleep(Duration::from_secs(5)).await;
     assert_eq!(bench.backlog(0), 5);
     replica.engine.attach(bench.links[0].source());
-    bench.done(0).await;
+    bench.until_processed(0).await;
     assert_eq!(replica.notices().await, []);
     bench.close().await;
 }
@@ -110,15 +114,19 @@ async fn release_finishes_begun_work() {
     release(&bench, &mut replica).await;
     let ends = processed(&bench);
     assert!(ends < 6_000, "the rest stays in the journals");
-    assert_eq!(counted(&bench).await, ends, "what is written is committed");
+    assert_eq!(
+        total_count(&bench).await,
+        ends,
+        "what is written is committed"
+    );
     sleep(Duration::from_secs(20)).await;
-    assert_eq!((counted(&bench).await, processed(&bench)), (ends, ends));
+    assert_eq!((total_count(&bench).await, processed(&bench)), (ends, ends));
     assert_eq!(replica.notices().await, [], "once");
     replica.engine.own(&[(bench.bucket, Epoch(1))]);
     for log in 0..3 {
-        bench.done(log).await;
+        bench.until_processed(log).await;
     }
-    assert_eq!(counted(&bench).await, 6_000);
+    assert_eq!(total_count(&bench).await, 6_000);
     bench.close().await;
 }
 
@@ -135,7 +143,7 @@ async fn release_skips_queued_writes() {
     assert!(bench.backlog(0) > 0, "the rest stays in the journal");
     bench.faults().clear();
     replica.engine.own(&[(bench.bucket, Epoch(1))]);
-    bench.done(0).await;
+    bench.until_processed(0).await;
     assert_eq!(bench.observations().await.len(), 500);
     bench.close().await;
 }
@@ -152,24 +160,24 @@ async fn release_skips_running_fetch() {
     assert_eq!(bench.backlog(0), 5, "the next owner reads them");
     bench.links[0].set(UP);
     replica.engine.own(&[(bench.bucket, Epoch(1))]);
-    bench.done(0).await;
+    bench.until_processed(0).await;
     bench.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn release_gives_broken_log_a_second() {
-    a_release_ends_without(State::Broken, 1_000..=1_200).await;
+    assert_release_time(State::Broken, 1_000..=1_200).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn release_gives_hung_log_two_seconds() {
     // The silence may have begun up to 0.3 s before the release.
-    a_release_ends_without(State::Hung, 1_600..=2_200).await;
+    assert_release_time(State::Hung, 1_600..=2_200).await;
 }
 
 /// Checks that a replica needs `expected` milliseconds to give up a bucket while one of its three connections to
 /// journals is disturbed. `away` is the state of this connection.
-async fn a_release_ends_without(away: State, expected: RangeInclusive<u128>) {
+async fn assert_release_time(away: State, expected: RangeInclusive<u128>) {
     let mut bench = Gateways::new(3, json!({})).await;
     let mut replica = bench.replica("a#1");
     for link in &bench.links {
@@ -191,7 +199,7 @@ async fn a_release_ends_without(away: State, expected: RangeInclusive<u128>) {
     sleep(Duration::from_secs(20)).await;
     assert!(bench.backlog(1) > 0, "and is nobody's");
     replica.engine.own(&[(bench.bucket, Epoch(2))]);
-    bench.done(1).await;
+    bench.until_processed(1).await;
     assert_eq!(bench.observations().await.len(), 300);
     assert_eq!(bench.tally(1).observed, 300);
     bench.close().await;
@@ -213,7 +221,7 @@ async fn drop_abandons_work_silently() {
     assert_eq!(bench.backlog(0), 50);
     assert!(bench.observations().await.is_empty());
     replica.engine.own(&[(bench.bucket, Epoch(2))]);
-    bench.done(0).await;
+    bench.until_processed(0).await;
     assert_eq!(bench.observations().await.len(), 50);
     bench.close().await;
 }
@@ -232,7 +240,7 @@ async fn shut_gate_starts_nothing() {
     assert_eq!(passed(claims), [0, 0, 0]);
     assert_eq!(bench.status("github").await, None);
     replica.engine.gate(true);
-    bench.done(0).await;
+    bench.until_processed(0).await;
     bench.until_status("github", |_| true).await;
     // Shut while it is at work: what is under way ends, and nothing else begins.
     bench.accept_many(0, "f", 500).await;
@@ -246,7 +254,7 @@ async fn shut_gate_starts_nothing() {
     assert_eq!(bench.observations().await.len(), made);
     assert_eq!((passed(commits), bench.status("github").await), before);
     replica.engine.gate(true);
-    bench.done(0).await;
+    bench.until_processed(0).await;
     assert_eq!(bench.observations().await.len(), 520);
     bench.close().await;
 }
@@ -268,7 +276,7 @@ async fn release_ends_under_shut_gate() {
 async fn new_incarnation_owns_nothing() {
     let (bench, mut replica) = owning_all(json!({})).await;
     bench.accept_many(0, "e", 5).await;
-    bench.done(0).await;
+    bench.until_processed(0).await;
     replica.became("a#2");
     bench.accept_many(0, "f", 5).await;
     sleep(Duration::from_secs(20)).await;
@@ -280,7 +288,7 @@ async fn new_incarnation_owns_nothing() {
     let fence = replica.fence().await;
     assert_eq!(fence, (bench.bucket, Epoch(1), "a#1".to_owned()));
     replica.engine.own(&[(bench.bucket, Epoch(2))]);
-    bench.done(0).await;
+    bench.until_processed(0).await;
     bench.close().await;
 }
 
@@ -295,7 +303,7 @@ async fn a_standby_has_its_specs_compiled() {
         sleep(Duration::from_secs(30)).await;
         bench.accept_many(0, "e", 5).await;
         replica.own_all(1);
-        bench.done(0).await;
+        bench.until_processed(0).await;
         let asked = bench.links[0].calls().specs.load(Ordering::SeqCst);
         assert_eq!(asked == 0, warm, "asked for {asked} specs");
         bench.close().await;
@@ -315,7 +323,7 @@ async fn standby_follows_spec_changes() {
     sleep(Duration::from_secs(30)).await;
     bench.accept_many(0, "e", 5).await;
     replica.own_all(1);
-    bench.done(0).await;
+    bench.until_processed(0).await;
     assert_eq!(bench.links[0].calls().specs.load(Ordering::SeqCst), 0);
     bench.close().await;
 }
@@ -352,7 +360,7 @@ async fn load_is_reported() {
 async fn only_owner_removes_expired() {
     let (bench, mut replica) = owning_all(expiring()).await;
     bench.accept_many(0, "e", 3).await;
-    bench.done(0).await;
+    bench.until_processed(0).await;
     release(&bench, &mut replica).await;
     sleep(Duration::from_mins(2)).await;
     assert_eq!(bench.observations().await.len(), 3, "nobody's");

@@ -14,13 +14,13 @@ use zen_fabric::journal::{IngestorUid, Journal as _, Source};
 use super::{fetch_hooks::tapped, rig::Rig};
 use crate::common::api::uid_of;
 
-/// Returns a journal that panics when a core reads events of the Ingestor `under`, but only the first `times`
+/// Returns a journal that panics when a core reads events of the Ingestor `victim`, but only the first `times`
 /// times. Also returns the number of panics that are still to come.
-fn panicking(rig: &Rig, under: &IngestorUid, times: u32) -> (Arc<dyn Source>, Arc<AtomicU32>) {
-    let (under, left) = (under.clone(), Arc::new(AtomicU32::new(times)));
+fn panicking(rig: &Rig, victim: &IngestorUid, times: u32) -> (Arc<dyn Source>, Arc<AtomicU32>) {
+    let (victim, left) = (victim.clone(), Arc::new(AtomicU32::new(times)));
     let panics_left = Arc::clone(&left);
     let journal = tapped(&rig.journal, move |ingestor, _| {
-        if *ingestor == under {
+        if *ingestor == victim {
             let one_less = |left: u32| left.checked_sub(1);
             let left = panics_left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, one_less);
             assert!(left.is_err(), "planted");

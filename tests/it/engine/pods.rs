@@ -44,7 +44,7 @@ struct State {
 #[derive(Debug, Default)]
 struct Pod {
     version: u64,
-    runs: bool,
+    is_running: bool,
     /// Log lines of the simulated Pod with their times: one list for each start of its container.
     starts: Vec<Vec<(Timestamp, String)>>,
     /// Number of lines at the beginning of the container's current log that log rotation has removed.
@@ -54,7 +54,7 @@ struct Pod {
 impl Pod {
     fn object(&self, name: &str) -> Value {
         let ended = json!({ "terminated": { "exitCode": 1 } });
-        let state = if self.runs {
+        let state = if self.is_running {
             json!({ "running": {} })
         } else {
             ended.clone()
@@ -120,12 +120,12 @@ impl Pods {
     pub(super) fn start(&self, name: &str) {
         self.change(name, |pod| {
             pod.starts.push(Vec::new());
-            (pod.runs, pod.rotated) = (true, 0);
+            (pod.is_running, pod.rotated) = (true, 0);
         });
     }
 
     pub(super) fn end(&self, name: &str) {
-        self.change(name, |pod| pod.runs = false);
+        self.change(name, |pod| pod.is_running = false);
     }
 
     pub(super) fn log(&self, name: &str, at: Millis, text: &str) {
@@ -162,7 +162,7 @@ impl Pods {
                     Some("") => Ok(pods.list()),
                     Some(log) => {
                         let name = log.trim_matches('/').split('/').next().unwrap();
-                        Ok(pods.read(name, &query).await)
+                        Ok(pods.read_log(name, &query).await)
                     }
                     None => {
                         let answer = api.send(request).await?;
@@ -189,7 +189,7 @@ impl Pods {
 
     /// Returns the simulated Pods that have changed after the resource version `version`, as events of a watch, and
     /// the newest resource version.
-    fn since(&self, version: u64) -> (Vec<String>, u64) {
+    fn changes_since(&self, version: u64) -> (Vec<String>, u64) {
         let state = self.0.lock().unwrap();
         let new = state.pods.iter().filter(|(_, pod)| pod.version > version);
         let new = new.map(|(name, pod)| {
@@ -202,12 +202,12 @@ impl Pods {
         let pods = self.clone();
         let from = query
             .split('&')
-            .find_map(|one| one.strip_prefix("resourceVersion="));
+            .find_map(|parameter| parameter.strip_prefix("resourceVersion="));
         // A list says one more than its newest object has, so that nothing is shown twice.
         let mut version: u64 = from.unwrap().parse::<u64>().unwrap() - 1;
         streamed(async move |lines| {
             for _ in 0..WATCH.as_millis() / POLL_INTERVAL.as_millis() {
-                let (new, newest) = pods.since(version);
+                let (new, newest) = pods.changes_since(version);
                 version = newest;
                 for line in new {
                     lines.send(line).ok();
@@ -219,15 +219,15 @@ impl Pods {
 
     /// Returns the log lines from the container's start number `start`, without the first `at` lines. Also returns
     /// whether that run of the container has ended, so that no more lines follow.
-    fn lines(&self, name: &str, start: usize, at: usize) -> (Vec<(Timestamp, String)>, bool) {
+    fn log_lines(&self, name: &str, start: usize, at: usize) -> (Vec<(Timestamp, String)>, bool) {
         let state = self.0.lock().unwrap();
         let pod = &state.pods[name];
-        let is_over = start + 1 < pod.starts.len() || !pod.runs;
+        let is_over = start + 1 < pod.starts.len() || !pod.is_running;
         let lines = pod.starts[start].get(at..).unwrap_or_default();
         (lines.to_vec(), is_over)
     }
 
-    async fn read(&self, name: &str, query: &str) -> Response<Content> {
+    async fn read_log(&self, name: &str, query: &str) -> Response<Content> {
         let (start, mut at) = {
             let state = self.0.lock().unwrap();
             if state.denied {
@@ -244,13 +244,13 @@ impl Pods {
         };
         let since = query
             .split('&')
-            .find_map(|one| one.strip_prefix("sinceTime="));
+            .find_map(|parameter| parameter.strip_prefix("sinceTime="));
         let since = since.map(|time| time.replace("%3A", ":").parse::<Timestamp>().unwrap());
         let since = since.unwrap_or(Timestamp::MAX);
         let follow = query.contains("follow=true");
         // Servers answer with the first line.
         loop {
-            let (lines, is_over) = self.lines(name, start, at);
+            let (lines, is_over) = self.log_lines(name, start, at);
             if !follow || is_over || lines.iter().any(|(time, _)| *time >= since) {
                 break;
             }
@@ -259,7 +259,7 @@ impl Pods {
         let (pods, name) = (self.clone(), name.to_owned());
         streamed(async move |sender| {
             while !sender.is_closed() {
-                let (lines, is_over) = pods.lines(&name, start, at);
+                let (lines, is_over) = pods.log_lines(&name, start, at);
                 at += lines.len();
                 for (time, text) in lines.into_iter().filter(|(time, _)| *time >= since) {
                     sender.send(format!("{time} {text}\n")).ok();

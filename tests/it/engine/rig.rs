@@ -85,9 +85,9 @@ impl Rig {
     pub(super) async fn new() -> Self {
         let clock = Arc::new(RuntimeClock::at(Millis(1_767_225_600_000)));
         let tasks = Tasks::new();
-        let made = AtomicU64::new(0);
+        let uid_count = AtomicU64::new(0);
         let entropy = move || {
-            let mut bits = Seeded::new(made.fetch_add(1, Ordering::Relaxed));
+            let mut bits = Seeded::new(uid_count.fetch_add(1, Ordering::Relaxed));
             u128::from(bits.bits()) << 64 | u128::from(bits.bits())
         };
         let server =
@@ -112,17 +112,17 @@ impl Rig {
             committing,
             registry: Registry::new(),
         };
-        rig.commit();
+        rig.start_committer();
         rig
     }
 
     /// Starts the task that commits writes to the journal. It ends with the test or when the power is cut.
-    fn commit(&mut self) {
+    fn start_committer(&mut self) {
         self.committing = self.tasks.token().child_token();
-        self.drive(Arc::clone(&self.journal), self.committing.clone());
+        self.spawn_committer(Arc::clone(&self.journal), self.committing.clone());
     }
 
-    fn drive(&self, journal: Arc<Wal>, stop: CancellationToken) {
+    fn spawn_committer(&self, journal: Arc<Wal>, stop: CancellationToken) {
         self.tasks.spawn("journal", async move {
             // Simulated hours pass in some tests, and every look costs time that is real.
             let mut idle = 0;
@@ -138,7 +138,7 @@ impl Rig {
     /// Creates the journal of another gateway on its own simulated disk.
     pub(super) fn another_journal(&self, seed: u64) -> Arc<Wal> {
         let journal = open(&SimDisk::new(seed), &self.clock, seed);
-        self.drive(Arc::clone(&journal), self.tasks.token());
+        self.spawn_committer(Arc::clone(&journal), self.tasks.token());
         journal
     }
 
@@ -151,13 +151,13 @@ impl Rig {
         });
         // Whoever still calls the old journal gets an error from the disk. Nothing of it may run on
         // when the new one is opened: it would write onto the new one's disk.
-        self.let_go_by_all_but(2).await;
+        self.until_journal_refs(2).await;
         self.committing.cancel();
-        self.let_go_by_all_but(1).await;
+        self.until_journal_refs(1).await;
         self.journal = open(&SimDisk::new(0), &self.clock, 7);
         self.disk.crash();
         self.journal = open(&self.disk, &self.clock, 7);
-        self.commit();
+        self.start_committer();
     }
 
     /// Makes the syncs of the journal's simulated disk fail, so that nothing is committed, or makes them work
@@ -169,7 +169,7 @@ impl Rig {
         });
     }
 
-    async fn let_go_by_all_but(&self, holders: usize) {
+    async fn until_journal_refs(&self, holders: usize) {
         let is_let_go = async || Arc::strong_count(&self.journal) <= holders;
         self.until("the journal is let go of", is_let_go).await;
     }
@@ -184,8 +184,8 @@ impl Rig {
     }
 
     /// Deletes an Observation, and lets the creation of one with its name fail.
-    pub(super) async fn poison(&self, made: &Observation, fault: Fault) {
-        let name = made.name_any();
+    pub(super) async fn poison(&self, observation: &Observation, fault: Fault) {
+        let name = observation.name_any();
         self.api::<Observation>().delete_named(&name).await;
         self.fail(observations(Verb::Create).name(&name), fault);
     }
@@ -330,7 +330,9 @@ impl Rig {
     pub(super) async fn until_condition(&self, name: &str, kind: &str, reason: &str, text: &str) {
         let holds = async || {
             let found = self.condition(name, kind).await;
-            found.is_some_and(|it| it.reason == reason && it.message.contains(text))
+            found.is_some_and(|condition| {
+                condition.reason == reason && condition.message.contains(text)
+            })
         };
         self.until(&format!("{kind} {reason}: {text}"), holds).await;
     }
@@ -362,7 +364,9 @@ impl Rig {
     /// Returns a condition in the status of an Ingestor, such as `Degraded`.
     pub(super) async fn condition(&self, name: &str, kind: &str) -> Option<Condition> {
         let conditions = self.status(name).await?.conditions;
-        conditions.into_iter().find(|one| one.type_ == kind)
+        conditions
+            .into_iter()
+            .find(|condition| condition.type_ == kind)
     }
 
     pub(super) async fn observations(&self) -> Vec<Observation> {

@@ -12,7 +12,7 @@ fn namespaces(verb: Verb) -> On {
     On::verb(verb).resource("namespaces")
 }
 
-async fn gets_nothing(rig: &Rig, uid: &IngestorUid) {
+async fn assert_dead_lettered(rig: &Rig, uid: &IngestorUid) {
     assert_eq!(rig.finished(uid).await.dead_lettered, 1);
     let letters = rig.journal.letters(None, 1).await;
     assert_eq!(&*letters[0].letter.reason, "NamespaceReplaced");
@@ -26,7 +26,7 @@ async fn replaced_before_fetch() {
     let (uid, spec) = rig.accepting("github", json!({})).await;
     rig.push(&uid, spec, "e1").await;
     let _engine = rig.engine().await;
-    gets_nothing(&rig, &uid).await;
+    assert_dead_lettered(&rig, &uid).await;
     rig.close().await;
 }
 
@@ -42,7 +42,7 @@ async fn replaced_before_write() {
     rig.until("two failed", || async { rig.faults().pending() == 0 })
         .await;
     rig.replace_namespace().await;
-    gets_nothing(&rig, &uid).await;
+    assert_dead_lettered(&rig, &uid).await;
     rig.close().await;
 }
 
@@ -58,6 +58,6 @@ async fn replaced_while_watch_fails() {
     rig.fail(namespaces(Verb::List), Fault::InternalError);
     rig.replace_namespace().await;
     rig.push(&uid, spec, "e2").await;
-    gets_nothing(&rig, &uid).await;
+    assert_dead_lettered(&rig, &uid).await;
     rig.close().await;
 }

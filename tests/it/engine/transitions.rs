@@ -49,8 +49,8 @@ impl Alerts {
     /// Waits until all events are processed. Returns the field `ended` of the Observations in the order in which
     /// they were made.
     async fn changes(&self) -> Vec<bool> {
-        self.bench.done(0).await;
-        self.bench.done(1).await;
+        self.bench.until_processed(0).await;
+        self.bench.until_processed(1).await;
         let mut all = self.bench.observations().await;
         all.sort_by_key(|one| {
             let version = one.metadata.resource_version.as_ref();

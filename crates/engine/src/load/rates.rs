@@ -9,7 +9,7 @@ use base::Bucket;
 
 /// Time constant of the moving average of a bucket's load. It is so long that a burst of a few seconds moves no
 /// bucket to another core.
-const SMOOTH: Duration = Duration::from_secs(30);
+const SMOOTHING: Duration = Duration::from_secs(30);
 
 /// Maximum time between two reports of the buckets' loads to the `coordination` crate.
 const REPORT_EVERY: Duration = Duration::from_secs(30);
@@ -20,45 +20,46 @@ const REPORT_EVERY: Duration = Duration::from_secs(30);
 pub(super) struct Load {
     rates: BTreeMap<Bucket, f64>,
     reported: BTreeMap<Bucket, u32>,
-    measured: Option<Instant>,
+    measured_at: Option<Instant>,
     reported_at: Option<Instant>,
 }
 
 impl Load {
-    /// Updates each owned bucket's load; `ended` has the number of its events finished since the last call. Returns
+    /// Updates each owned bucket's load; `finished` has the number of its events finished since the last call. Returns
     /// all loads if they must be reported: one has changed by more than a tenth, or `REPORT_EVERY` has passed.
     pub(super) fn measure(
         &mut self,
         now: Instant,
-        ended: &BTreeMap<Bucket, u64>,
+        finished: &BTreeMap<Bucket, u64>,
         ingestors: &BTreeMap<Bucket, u32>,
     ) -> Option<Vec<(Bucket, u32)>> {
-        let since = self.measured.replace(now);
-        self.rates.retain(|bucket, _| ended.contains_key(bucket));
-        let passed = since.map(|since| now.saturating_duration_since(since).as_secs_f64());
-        for (bucket, count) in ended {
+        let previous_at = self.measured_at.replace(now);
+        self.rates.retain(|bucket, _| finished.contains_key(bucket));
+        let seconds =
+            previous_at.map(|previous_at| now.saturating_duration_since(previous_at).as_secs_f64());
+        for (bucket, count) in finished {
             let rate = self.rates.entry(*bucket).or_insert(0.0);
-            if let Some(passed) = passed.filter(|passed| *passed > 0.0) {
-                let share = 1.0 - (-passed / SMOOTH.as_secs_f64()).exp();
-                *rate += (to_f64(*count) / passed - *rate) * share;
+            if let Some(seconds) = seconds.filter(|seconds| *seconds > 0.0) {
+                let weight = 1.0 - (-seconds / SMOOTHING.as_secs_f64()).exp();
+                *rate += (to_f64(*count) / seconds - *rate) * weight;
             }
         }
         let loads: BTreeMap<Bucket, u32> = self
             .rates
             .iter()
             .map(|(bucket, rate)| {
-                let least = ingestors.get(bucket).copied().unwrap_or(0);
-                (*bucket, round_to_u32(*rate).max(least))
+                let minimum = ingestors.get(bucket).copied().unwrap_or(0);
+                (*bucket, round_to_u32(*rate).max(minimum))
             })
             .collect();
-        let due = self
+        let is_due = self
             .reported_at
             .is_none_or(|at| now.saturating_duration_since(at) >= REPORT_EVERY);
-        let changed = loads.len() != self.reported.len()
+        let has_changed = loads.len() != self.reported.len()
             || loads.iter().any(|(bucket, load)| {
                 differs_by_a_tenth(self.reported.get(bucket).copied(), *load)
             });
-        if loads.is_empty() || !(due || changed) {
+        if loads.is_empty() || !(is_due || has_changed) {
             return None;
         }
         self.reported_at = Some(now);
@@ -107,7 +108,7 @@ mod tests {
             }
         }
 
-        fn second(&mut self, events: u64) -> Option<u32> {
+        fn after_a_second(&mut self, events: u64) -> Option<u32> {
             self.now += Duration::from_secs(1);
             let ended = BTreeMap::from([(BUCKET, events)]);
             let reported = self.load.measure(self.now, &ended, &self.ingestors)?;
@@ -119,7 +120,7 @@ mod tests {
     #[test]
     fn idle_load_is_the_ingestor_count() {
         let mut bench = Bench::new(3);
-        let reported: Vec<_> = (0..61).map(|_| bench.second(0)).collect();
+        let reported: Vec<_> = (0..61).map(|_| bench.after_a_second(0)).collect();
         let at: Vec<_> = (0..61).filter(|at| reported[*at].is_some()).collect();
         assert_eq!(at, [0, 30, 60]);
         assert!(reported.iter().flatten().all(|load| *load == 3));
@@ -128,7 +129,9 @@ mod tests {
     #[test]
     fn steady_rate_is_reported_in_steps() {
         let mut bench = Bench::new(1);
-        let reported: Vec<u32> = (0..300).filter_map(|_| bench.second(1_000)).collect();
+        let reported: Vec<u32> = (0..300)
+            .filter_map(|_| bench.after_a_second(1_000))
+            .collect();
         assert!(
             (990..=1_000).contains(reported.last().unwrap()),
             "{reported:?}"
@@ -147,19 +150,19 @@ mod tests {
     #[test]
     fn burst_is_smoothed() {
         let mut bench = Bench::new(1);
-        bench.second(0);
-        let reported = bench.second(3_000).unwrap();
+        bench.after_a_second(0);
+        let reported = bench.after_a_second(3_000).unwrap();
         assert!((95..=100).contains(&reported), "{reported}");
     }
 
     #[test]
     fn a_bucket_that_is_given_away_is_forgotten() {
         let mut bench = Bench::new(1);
-        bench.second(3_000);
-        bench.second(3_000);
+        bench.after_a_second(3_000);
+        bench.after_a_second(3_000);
         let none = BTreeMap::new();
         let reported = bench.load.measure(bench.now, &none, &bench.ingestors);
         assert_eq!(reported, None);
-        assert_eq!(bench.second(0), Some(1), "and begins anew");
+        assert_eq!(bench.after_a_second(0), Some(1), "and begins anew");
     }
 }

@@ -13,28 +13,28 @@ use base::{IngestorUid, LogId};
 /// Last known state of a journal whose gateway has left, such as the number of its unfinished events.
 #[derive(Debug)]
 pub(super) struct DetachedLog {
-    pub(super) at: Instant,
+    pub(super) detached_at: Instant,
     /// Since when the journal can't be reached. Its gateway may have disappeared from the cluster only later.
-    lost: Instant,
+    unreachable_since: Instant,
     gateway: Arc<str>,
     /// Number of unfinished events that each Ingestor had in the journal when the gateway disappeared.
-    waiting: HashMap<IngestorUid, u64>,
+    backlogs: HashMap<IngestorUid, u64>,
 }
 
 impl DetachedLog {
     pub(super) fn from_log(log: &Log, now: Instant) -> Self {
-        let tallies = log.standing.tallies().into_iter();
+        let tallies = log.states.tallies().into_iter();
         let waiting = tallies.filter(|(_, tally)| tally.backlog > 0);
         Self {
-            at: now,
-            lost: now.checked_sub(log.lost_for(now)).unwrap_or(now),
-            gateway: log.gateway(),
-            waiting: waiting.map(|(uid, tally)| (uid, tally.backlog)).collect(),
+            detached_at: now,
+            unreachable_since: now.checked_sub(log.lost_for(now)).unwrap_or(now),
+            gateway: log.gateway_name(),
+            backlogs: waiting.map(|(uid, tally)| (uid, tally.backlog)).collect(),
         }
     }
 
     fn lost_for(&self, now: Instant) -> Duration {
-        now.saturating_duration_since(self.lost)
+        now.saturating_duration_since(self.unreachable_since)
     }
 }
 
@@ -53,9 +53,9 @@ impl Log {
         self.lost_for(now) >= MISSING
     }
 
-    fn gateway(&self) -> Arc<str> {
+    fn gateway_name(&self) -> Arc<str> {
         // A gateway of an earlier release doesn't tell its name.
-        let name = self.standing.gateway();
+        let name = self.states.gateway();
         name.unwrap_or_else(|| format!("journal-{}", self.id).into())
     }
 }
@@ -69,8 +69,8 @@ impl Logs {
         let attached = by_id.values().filter(|log| !log.queues.is_local());
         let attached = attached.map(|log| GatewayBacklog {
             log: log.id,
-            gateway: log.gateway(),
-            events: log.standing.tally(uid).backlog,
+            gateway: log.gateway_name(),
+            events: log.states.tally(uid).backlog,
             lost_for: log.lost_for(now),
             written: log.lost_for(now) >= WRITTEN,
         });
@@ -78,7 +78,7 @@ impl Logs {
         let detached = detached.map(|(log, left)| GatewayBacklog {
             log: *log,
             gateway: Arc::clone(&left.gateway),
-            events: left.waiting.get(uid).copied().unwrap_or_default(),
+            events: left.backlogs.get(uid).copied().unwrap_or_default(),
             lost_for: left.lost_for(now),
             written: left.lost_for(now) >= WRITTEN,
         });
@@ -91,12 +91,12 @@ impl Logs {
         let by_id = self.by_id.read();
         let left = self.left.lock();
         let attached = by_id.values().filter(|log| !log.is_missing(now));
-        let attached = attached.flat_map(|log| log.standing.tallies());
+        let attached = attached.flat_map(|log| log.states.tallies());
         let attached = attached.map(|(uid, tally)| (uid, tally.backlog));
         let detached = left
             .iter()
             .filter(|(log, left)| !by_id.contains_key(log) && left.lost_for(now) < MISSING);
-        let detached = detached.flat_map(|(_, left)| left.waiting.clone());
+        let detached = detached.flat_map(|(_, left)| left.backlogs.clone());
         let all = attached.chain(detached).filter(|(_, events)| *events > 0);
         all.collect()
     }
@@ -106,11 +106,11 @@ impl Logs {
         let by_id = self.by_id.read();
         let left = self.left.lock();
         let attached = by_id.values().filter(|log| !log.is_missing(now));
-        let attached = attached.map(|log| log.standing.tally(uid).backlog);
+        let attached = attached.map(|log| log.states.tally(uid).backlog);
         let detached = left
             .iter()
             .filter(|(log, left)| !by_id.contains_key(log) && left.lost_for(now) < MISSING);
-        let detached = detached.filter_map(|(_, left)| left.waiting.get(uid).copied());
+        let detached = detached.filter_map(|(_, left)| left.backlogs.get(uid).copied());
         attached.chain(detached).sum()
     }
 
@@ -119,7 +119,7 @@ impl Logs {
     pub(crate) fn outage_stages(&self, now: Instant) -> Vec<(Option<LogId>, u8)> {
         let all = self.outages(now).into_iter();
         let all = all.map(|(id, lost_for)| (Some(id), step(lost_for)));
-        all.chain([(None, step(self.age(now)))]).collect()
+        all.chain([(None, step(self.uptime(now)))]).collect()
     }
 
     /// Returns for how long each journal has been unreachable, also those of gateways that have left.
@@ -135,7 +135,7 @@ impl Logs {
     /// Returns whether all gateways have been unreachable for so long that senders can't reach one either.
     pub(crate) fn is_unserved(&self, now: Instant) -> bool {
         let mut all = self.outages(now).into_iter();
-        self.age(now) >= UNSERVED && all.all(|(_, lost_for)| lost_for >= UNSERVED)
+        self.uptime(now) >= UNSERVED && all.all(|(_, lost_for)| lost_for >= UNSERVED)
     }
 
     /// Returns whether a gateway was lost a short while ago, and may have accepted events that this core doesn't
@@ -146,7 +146,7 @@ impl Logs {
     }
 
     /// Returns how long ago this core was started, and so began to look for gateways.
-    pub(crate) fn age(&self, now: Instant) -> Duration {
-        now.saturating_duration_since(self.began)
+    pub(crate) fn uptime(&self, now: Instant) -> Duration {
+        now.saturating_duration_since(self.started_at)
     }
 }

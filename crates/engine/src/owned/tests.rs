@@ -1,6 +1,6 @@
 use proptest::prelude::*;
 
-use super::{work::MOST_RIVALS_REPORTED, *};
+use super::{work::MAX_RIVALS_REPORTED, *};
 
 const A: LogId = LogId(0xa);
 const B: LogId = LogId(0xb);
@@ -43,7 +43,7 @@ fn notices(owned: &mut Owned) -> Vec<Notice> {
 }
 
 /// Claims the core's buckets in a journal, which agrees to all claims. Returns the steps that the core then takes.
-fn granted(owned: &mut Owned, log: LogId, session: u64) -> Vec<Action> {
+fn grant_claims(owned: &mut Owned, log: LogId, session: u64) -> Vec<Action> {
     let claims = owned.take_pending_claims(log, session);
     owned.on_claims_answered(log, session, &claims, Some(&[]))
 }
@@ -57,13 +57,13 @@ fn subscribed() -> (Owned, u64) {
 }
 
 /// Returns the state of a core that owns the bucket at epoch 5 and processes its events from two journals.
-fn working() -> (Owned, u64, u64) {
+fn active_in_two_logs() -> (Owned, u64, u64) {
     let mut owned = Owned::default();
     owned.set_holder(Some(holder("me#1")));
     let (a, b) = (owned.open_session(A), owned.open_session(B));
     assert_eq!(owned.own(BUCKET, Epoch(5)), []);
-    assert_eq!(granted(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
-    assert_eq!(granted(&mut owned, B, b), [Action::Begin(B, BUCKET)]);
+    assert_eq!(grant_claims(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
+    assert_eq!(grant_claims(&mut owned, B, b), [Action::Begin(B, BUCKET)]);
     assert_eq!(notices(&mut owned), []);
     (owned, a, b)
 }
@@ -91,7 +91,7 @@ fn many_buckets_are_one_claim_for_each_log() {
 
 #[test]
 fn tenures_stay_the_same_map_until_a_bucket_changes() {
-    let (mut owned, _, _) = working();
+    let (mut owned, _, _) = active_in_two_logs();
     let first = owned.tenures();
     assert_eq!(first[&BUCKET].epoch, Epoch(5));
     assert_eq!(owned.epoch(BUCKET), Some(Epoch(5)));
@@ -113,7 +113,7 @@ fn owning_needs_a_holder() {
 
 #[test]
 fn a_higher_epoch_rises_log_by_log_without_a_pause() {
-    let (mut owned, a, b) = working();
+    let (mut owned, a, b) = active_in_two_logs();
     assert_eq!(owned.own(BUCKET, Epoch(4)), []);
     assert_eq!(
         owned.take_pending_claims(A, a),
@@ -121,8 +121,8 @@ fn a_higher_epoch_rises_log_by_log_without_a_pause() {
         "what isn't above is ignored"
     );
     assert_eq!(owned.own(BUCKET, Epoch(6)), []);
-    assert_eq!(granted(&mut owned, A, a), [], "its queues go on");
-    assert_eq!(granted(&mut owned, B, b), []);
+    assert_eq!(grant_claims(&mut owned, A, a), [], "its queues go on");
+    assert_eq!(grant_claims(&mut owned, B, b), []);
     assert_eq!(owned.epoch(BUCKET), Some(Epoch(6)));
 }
 
@@ -140,7 +140,7 @@ fn epoch_raised_during_claim_is_reclaimed() {
 
 #[test]
 fn a_release_ends_with_the_last_queue_of_all_logs() {
-    let (mut owned, ..) = working();
+    let (mut owned, ..) = active_in_two_logs();
     let actions = owned.release(BUCKET, Epoch(5), now());
     assert_eq!(
         actions,
@@ -172,7 +172,7 @@ fn unstarted_bucket_is_released_at_once() {
 
 #[test]
 fn release_gives_up_on_unreachable_log() {
-    let (mut owned, ..) = working();
+    let (mut owned, ..) = active_in_two_logs();
     let since = now();
     owned.release(BUCKET, Epoch(5), since);
     owned.on_queues_ended(A, BUCKET);
@@ -201,7 +201,7 @@ fn release_gives_up_on_unreachable_log() {
 #[test]
 fn unsent_release_notice_is_withdrawn() {
     let release = || {
-        let (mut owned, ..) = working();
+        let (mut owned, ..) = active_in_two_logs();
         owned.release(BUCKET, Epoch(5), now());
         owned.on_queues_ended(A, BUCKET);
         owned.on_queues_ended(B, BUCKET);
@@ -221,17 +221,17 @@ fn unsent_release_notice_is_withdrawn() {
 
 #[test]
 fn owning_during_release_restarts_bucket() {
-    let (mut owned, a, _) = working();
+    let (mut owned, a, _) = active_in_two_logs();
     owned.release(BUCKET, Epoch(5), now());
     let actions = owned.own(BUCKET, Epoch(5));
     assert_eq!(actions, [Action::Stop(A, BUCKET), Action::Stop(B, BUCKET)]);
-    assert_eq!(granted(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
+    assert_eq!(grant_claims(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
     assert_eq!(notices(&mut owned), []);
 }
 
 #[test]
 fn fence_stops_bucket_and_notifies_once() {
-    let (mut owned, a, b) = working();
+    let (mut owned, a, b) = active_in_two_logs();
     let refused = owned.on_fenced(A, &fenced(BUCKET, 6, "other#1"));
     assert_eq!(refused.actions, [Action::Stop(A, BUCKET)]);
     assert!(refused.is_superseded && !refused.is_unexplained);
@@ -245,8 +245,8 @@ fn fence_stops_bucket_and_notifies_once() {
     assert_eq!(owned.take_pending_claims(A, a), [], "not under this epoch");
     assert_eq!(owned.epoch(BUCKET), None);
     owned.own(BUCKET, Epoch(7));
-    assert_eq!(granted(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
-    assert_eq!(granted(&mut owned, B, b), [Action::Begin(B, BUCKET)]);
+    assert_eq!(grant_claims(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
+    assert_eq!(grant_claims(&mut owned, B, b), [Action::Begin(B, BUCKET)]);
 }
 
 #[test]
@@ -264,7 +264,7 @@ fn a_claim_that_is_refused_leaves_the_other_buckets() {
 
 #[test]
 fn a_claim_that_a_release_overtakes_is_made_again() {
-    let (mut owned, a, _) = working();
+    let (mut owned, a, _) = active_in_two_logs();
     owned.own(BUCKET, Epoch(9));
     let claims = owned.take_pending_claims(A, a);
     let refused = owned.on_fenced(A, &fenced(BUCKET, 7, "other#1"));
@@ -277,7 +277,7 @@ fn a_claim_that_a_release_overtakes_is_made_again() {
     // The gateway has carried out the claim, and then the release.
     let actions = owned.on_claims_answered(A, a, &claims, Some(&[]));
     assert_eq!(actions, [Action::Stop(A, BUCKET)]);
-    assert_eq!(granted(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
+    assert_eq!(grant_claims(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
     assert_eq!(notices(&mut owned), []);
 }
 
@@ -295,17 +295,17 @@ fn stale_fence_is_ignored_during_first_claim() {
 
 #[test]
 fn unexplained_refusal_is_reclaimed() {
-    let (mut owned, a, _) = working();
+    let (mut owned, a, _) = active_in_two_logs();
     let refused = owned.on_fenced(A, &fenced(BUCKET, 5, "me#1"));
     assert!(refused.is_unexplained && !refused.is_superseded);
     assert_eq!(refused.actions, [Action::Stop(A, BUCKET)]);
     assert_eq!(notices(&mut owned), []);
-    assert_eq!(granted(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
+    assert_eq!(grant_claims(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
 }
 
 #[test]
 fn newer_status_owner_is_reported_once() {
-    let (mut owned, ..) = working();
+    let (mut owned, ..) = active_in_two_logs();
     let other = holder("other#1");
     assert!(!owned.note_stored_owner(BUCKET, Epoch(5), &holder("me#1")));
     assert!(!owned.note_stored_owner(BUCKET, Epoch(4), &other));
@@ -320,12 +320,12 @@ fn newer_status_owner_is_reported_once() {
     for epoch in 100..200 {
         owned.note_stored_owner(BUCKET, Epoch(epoch), &other);
     }
-    assert!(notices(&mut owned).len() < MOST_RIVALS_REPORTED);
+    assert!(notices(&mut owned).len() < MAX_RIVALS_REPORTED);
 }
 
 #[test]
 fn outdated_claim_is_given_back() {
-    let (mut owned, a, _) = working();
+    let (mut owned, a, _) = active_in_two_logs();
     owned.own(BUCKET, Epoch(6));
     let claims = owned.take_pending_claims(A, a);
     owned.drop_bucket(BUCKET);
@@ -347,7 +347,7 @@ enum Step {
     Own(u16, u64),
     Release(u16),
     Drop(u16),
-    Became,
+    NewHolder,
     Open(bool),
     Close(bool),
     Claim(bool),
@@ -365,11 +365,11 @@ fn step() -> impl Strategy<Value = Step> {
         4 => (bucket(), 1_u64..20).prop_map(|(b, e)| Step::Own(b, e)),
         3 => bucket().prop_map(Step::Release),
         1 => bucket().prop_map(Step::Drop),
-        1 => Just(Step::Became),
+        1 => Just(Step::NewHolder),
         2 => log().prop_map(Step::Open),
         1 => log().prop_map(Step::Close),
         4 => log().prop_map(Step::Claim),
-        4 => (log(), 0_u8..4).prop_map(|(l, how)| Step::Answer(l, how)),
+        4 => (log(), 0_u8..4).prop_map(|(l, answer_kind)| Step::Answer(l, answer_kind)),
         1 => (log(), bucket(), 1_u64..25).prop_map(|(l, b, e)| Step::Refuse(l, b, e)),
         3 => (log(), bucket()).prop_map(|(l, b)| Step::Idle(l, b)),
         2 => Just(Step::Send),
@@ -380,9 +380,9 @@ fn step() -> impl Strategy<Value = Step> {
 #[derive(Default)]
 struct Executor {
     owned: Owned,
-    lives: u64,
+    incarnations: u64,
     sessions: BTreeMap<LogId, u64>,
-    under_way: BTreeMap<LogId, Vec<Claim>>,
+    pending_claims: BTreeMap<LogId, Vec<Claim>>,
     /// Buckets on which the core works, by journal. `true`: the bucket is being released.
     claimed_buckets: BTreeMap<(LogId, Bucket), bool>,
     /// Buckets that the core has to report as released, each with the epoch to name.
@@ -412,7 +412,10 @@ impl Executor {
         match self.owned.pop_notice() {
             Some(Notice::Released { bucket, epoch }) => {
                 assert_eq!(self.releases.remove(&bucket), Some(epoch));
-                let busy = self.claimed_buckets.keys().any(|(_, of)| *of == bucket);
+                let busy = self
+                    .claimed_buckets
+                    .keys()
+                    .any(|(_, claimed)| *claimed == bucket);
                 assert!(!busy, "released while it is worked on");
             }
             Some(Notice::Fenced { .. } | Notice::Load(_)) | None => {}
@@ -448,15 +451,19 @@ impl Executor {
                 self.epochs.remove(&bucket);
                 let actions = self.owned.drop_bucket(bucket);
                 self.execute(actions);
-                assert!(self.claimed_buckets.keys().all(|(_, of)| *of != bucket));
+                assert!(
+                    self.claimed_buckets
+                        .keys()
+                        .all(|(_, claimed)| *claimed != bucket)
+                );
             }
-            Step::Became => {
-                self.lives += 1;
+            Step::NewHolder => {
+                self.incarnations += 1;
                 self.releases.clear();
                 self.epochs.clear();
                 self.sessions.clear();
-                self.under_way.clear();
-                let name = holder(&format!("me#{}", self.lives));
+                self.pending_claims.clear();
+                let name = holder(&format!("me#{}", self.incarnations));
                 let actions = self.owned.set_holder(Some(name));
                 self.execute(actions);
                 assert!(self.claimed_buckets.is_empty());
@@ -469,24 +476,28 @@ impl Executor {
             }
             Step::Close(first) => {
                 let log = log(first);
-                self.under_way.remove(&log);
+                self.pending_claims.remove(&log);
                 if let Some(session) = self.sessions.remove(&log) {
                     let actions = self.owned.close_session(log, session);
                     self.execute(actions);
-                    assert!(self.claimed_buckets.keys().all(|(of, _)| *of != log));
+                    assert!(
+                        self.claimed_buckets
+                            .keys()
+                            .all(|(claimed, _)| *claimed != log)
+                    );
                 }
             }
             Step::Claim(first) => self.claim(log(first)),
-            Step::Answer(first, how) => self.answer(log(first), how),
+            Step::Answer(first, answer_kind) => self.answer(log(first), answer_kind),
             Step::Refuse(first, bucket, epoch) => {
                 let by = fenced(Bucket(bucket), epoch, "other#1");
                 let refused = self.owned.on_fenced(log(first), &by);
                 self.execute(refused.actions);
             }
             Step::Idle(first, bucket) => {
-                let place = (log(first), Bucket(bucket));
-                if self.claimed_buckets.get(&place) == Some(&true) {
-                    let actions = self.owned.on_queues_ended(place.0, place.1);
+                let key = (log(first), Bucket(bucket));
+                if self.claimed_buckets.get(&key) == Some(&true) {
+                    let actions = self.owned.on_queues_ended(key.0, key.1);
                     self.execute(actions);
                 }
             }
@@ -496,26 +507,27 @@ impl Executor {
 
     fn claim(&mut self, log: LogId) {
         if let Some(session) = self.sessions.get(&log)
-            && !self.under_way.contains_key(&log)
+            && !self.pending_claims.contains_key(&log)
         {
             let claims = self.owned.take_pending_claims(log, *session);
             if !claims.is_empty() {
-                self.under_way.insert(log, claims);
+                self.pending_claims.insert(log, claims);
             }
         }
     }
 
-    fn answer(&mut self, log: LogId, how: u8) {
-        let (Some(claims), Some(session)) = (self.under_way.remove(&log), self.sessions.get(&log))
+    fn answer(&mut self, log: LogId, answer_kind: u8) {
+        let (Some(claims), Some(session)) =
+            (self.pending_claims.remove(&log), self.sessions.get(&log))
         else {
             return;
         };
         let refused: Vec<Fenced> = claims
             .iter()
-            .take(usize::from(how == 1))
+            .take(usize::from(answer_kind == 1))
             .map(|claim| fenced(claim.bucket, claim.epoch.unwrap().0 + 1, "other#1"))
             .collect();
-        let answer = (how != 0).then_some(&*refused);
+        let answer = (answer_kind != 0).then_some(&*refused);
         let actions = self
             .owned
             .on_claims_answered(log, *session, &claims, answer);
@@ -546,7 +558,7 @@ impl Executor {
             .iter()
             .filter(|(_, drains)| **drains)
             .collect();
-        let draining: Vec<_> = draining.into_iter().map(|(place, _)| *place).collect();
+        let draining: Vec<_> = draining.into_iter().map(|(key, _)| *key).collect();
         for (log, bucket) in draining {
             let actions = self.owned.on_queues_ended(log, bucket);
             self.execute(actions);
@@ -556,17 +568,19 @@ impl Executor {
         }
         assert_eq!(self.releases, BTreeMap::new(), "every release is told");
         for log in [A, B] {
-            let worked: Vec<Bucket> = self
+            let active: Vec<Bucket> = self
                 .claimed_buckets
                 .keys()
-                .filter(|(of, _)| *of == log)
+                .filter(|(claimed, _)| *claimed == log)
                 .map(|(_, bucket)| *bucket)
                 .collect();
-            let ours: Vec<Bucket> = self.epochs.keys().copied().collect();
-            assert_eq!(worked, ours);
+            let owned: Vec<Bucket> = self.epochs.keys().copied().collect();
+            assert_eq!(active, owned);
         }
         let tenures = self.owned.tenures();
-        let epochs = tenures.iter().map(|(bucket, it)| (*bucket, it.epoch));
+        let epochs = tenures
+            .iter()
+            .map(|(bucket, tenure)| (*bucket, tenure.epoch));
         assert_eq!(epochs.collect::<BTreeMap<_, _>>(), self.epochs);
     }
 }
@@ -577,7 +591,7 @@ proptest! {
         steps in prop::collection::vec(step(), 0..60),
     ) {
         let mut executor = Executor::default();
-        executor.step(Step::Became);
+        executor.step(Step::NewHolder);
         for step in steps {
             executor.step(step);
         }

@@ -13,7 +13,7 @@ use super::{Action, Tenure};
 
 /// Maximum number of rival owners of one bucket that this core reports to the `coordination` crate at one epoch.
 /// Anybody who may edit Ingestors' statuses can write any number of owners into them.
-pub(super) const MOST_RIVALS_REPORTED: usize = 8;
+pub(super) const MAX_RIVALS_REPORTED: usize = 8;
 
 /// Buckets whose events this core processes. `tenures` is a copy of the periods of ownership, for readers that ask
 /// several times a second; it is dropped when a bucket may have changed, which happens every few hours.
@@ -42,14 +42,14 @@ impl Buckets {
     /// Returns this core's present period of ownership of each bucket, if it may begin writes for the bucket.
     pub(super) fn tenures(&mut self) -> Arc<BTreeMap<Bucket, Tenure>> {
         let all = self.by_bucket.iter();
-        let made = self.tenures.get_or_insert_with(|| {
-            let tenures = all.filter_map(|(bucket, work)| {
-                let (epoch, serial) = (work.write_epoch()?, work.serial);
+        let cached = self.tenures.get_or_insert_with(|| {
+            let tenures = all.filter_map(|(bucket, state)| {
+                let (epoch, serial) = (state.write_epoch()?, state.serial);
                 Some((*bucket, Tenure { epoch, serial }))
             });
             Arc::new(tenures.collect())
         });
-        Arc::clone(made)
+        Arc::clone(cached)
     }
 }
 
@@ -75,21 +75,21 @@ pub(super) struct Releasing {
 pub(super) enum ClaimState {
     /// The journal hasn't answered the claim of the bucket yet. `before` is the epoch of an earlier claim, under
     /// which the work goes on meanwhile; `None`: there was none.
-    Asked {
+    Pending {
         epoch: Epoch,
-        before: Option<Epoch>,
+        previous: Option<Epoch>,
     },
-    At(Epoch),
+    Accepted(Epoch),
     /// The journal has accepted another owner of the bucket.
     Refused,
 }
 
 impl ClaimState {
     /// Returns whether the journal has allowed this core to process the bucket's events.
-    pub(super) const fn is_worked_on(self) -> bool {
+    pub(super) const fn is_active(self) -> bool {
         match self {
-            Self::At(_) => true,
-            Self::Asked { before, .. } => before.is_some(),
+            Self::Accepted(_) => true,
+            Self::Pending { previous, .. } => previous.is_some(),
             Self::Refused => false,
         }
     }
@@ -112,21 +112,24 @@ impl BucketState {
         if epoch > self.epoch {
             self.epoch = epoch;
             self.reported_rivals.clear();
-            self.claims.retain(|_, it| *it != ClaimState::Refused);
+            self.claims.retain(|_, claim| *claim != ClaimState::Refused);
         }
     }
 
     /// Returns whether to report this rival owner of the bucket to the `coordination` crate: once for each owner.
     pub(super) fn should_report_rival(&mut self, epoch: Epoch, holder: &Holder) -> bool {
-        self.reported_rivals.len() < MOST_RIVALS_REPORTED
+        self.reported_rivals.len() < MAX_RIVALS_REPORTED
             && self.reported_rivals.insert((epoch, holder.clone()))
     }
 
     /// Returns the epoch under which this core may begin writes for the bucket. `None` while it is
     /// giving the bucket up, or if a journal has accepted a newer owner.
     pub(super) fn write_epoch(&self) -> Option<Epoch> {
-        let refused = self.claims.values().any(|it| *it == ClaimState::Refused);
-        (self.releasing.is_none() && !refused).then_some(self.epoch)
+        let is_refused = self
+            .claims
+            .values()
+            .any(|claim| *claim == ClaimState::Refused);
+        (self.releasing.is_none() && !is_refused).then_some(self.epoch)
     }
 
     pub(super) fn stop_actions(self, bucket: Bucket) -> impl Iterator<Item = Action> {

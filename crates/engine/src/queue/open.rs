@@ -18,11 +18,11 @@ pub(super) struct OpenRecord {
     pub(super) delivery: Option<Delivery>,
     /// Number of Observations to write for the event. `waiting` is how many of these have no result yet.
     pub(super) writes: usize,
-    pub(super) waiting: usize,
+    pub(super) unfinished_writes: usize,
     pub(super) bytes: usize,
     pub(super) items: Items,
     pub(super) letters: Vec<Letter>,
-    pub(super) observed: Option<Arc<str>>,
+    pub(super) observation_name: Option<Arc<str>>,
 }
 
 impl OpenRecord {
@@ -32,11 +32,11 @@ impl OpenRecord {
             spec: record.event.spec,
             delivery: None,
             writes: 0,
-            waiting: 0,
+            unfinished_writes: 0,
             bytes,
             items: Items::default(),
             letters: Vec::new(),
-            observed: None,
+            observation_name: None,
         }
     }
 
@@ -58,8 +58,8 @@ impl OpenRecord {
         } else {
             End::Filtered
         };
-        let one = end == End::Observed && items.observed == 1;
-        let observed = self.observed.take().filter(|_| one);
+        let is_single = end == End::Observed && items.observed == 1;
+        let observed = self.observation_name.take().filter(|_| is_single);
         Ended {
             position,
             end,

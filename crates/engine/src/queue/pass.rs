@@ -20,57 +20,61 @@ use super::{Verdict, Window};
 pub(super) struct Skipped {
     /// Names of the Observations whose writes have failed, so that later events for them were skipped. When one of
     /// them can be written again, all skipped events are read again.
-    held: HashSet<Arc<str>>,
+    held_names: HashSet<Arc<str>>,
     /// Names of Observations whose writes haven't failed, but which get a part of a skipped event, too, since it
     /// was split. Later events for them are skipped as well, so that each Observation gets its events in order.
-    along: HashSet<Arc<str>>,
-    records: usize,
-    first: Option<Position>,
+    affected_names: HashSet<Arc<str>>,
+    count: usize,
+    first_position: Option<Position>,
 }
 
 impl Skipped {
     /// Returns whether to skip an event, and counts it if so. An event is skipped if earlier events for one of its
     /// Observations were skipped after failed writes, since it must not overtake them.
     pub(super) fn skips(&mut self, position: Position, items: &[Verdict]) -> bool {
-        if self.first.is_none() {
+        if self.first_position.is_none() {
             return false;
         }
         let names = items.iter().filter_map(|verdict| match verdict {
             Verdict::Write(item) => Some(item.name.as_str()),
             Verdict::Filtered { .. } | Verdict::Dead(_) => None,
         });
-        let known = |name: &str| self.held.contains(name) || self.along.contains(name);
-        if !names.clone().any(known) {
+        let is_skipped =
+            |name: &str| self.held_names.contains(name) || self.affected_names.contains(name);
+        if !names.clone().any(is_skipped) {
             return false;
         }
         for name in names {
-            if !self.held.contains(name) && !self.along.contains(name) {
-                self.along.insert(Arc::from(name));
+            if !self.held_names.contains(name) && !self.affected_names.contains(name) {
+                self.affected_names.insert(Arc::from(name));
             }
         }
-        self.note(position);
+        self.record_skip(position);
         true
     }
 
-    fn note(&mut self, position: Position) {
-        self.records += 1;
-        self.first = Some(self.first.map_or(position, |first| first.min(position)));
+    fn record_skip(&mut self, position: Position) {
+        self.count += 1;
+        self.first_position = Some(
+            self.first_position
+                .map_or(position, |first| first.min(position)),
+        );
     }
 }
 
 impl Window {
-    /// Makes room in memory: drops events whose Observations can't be written, as `held` says, and leaves them in
+    /// Makes room in memory: drops events whose Observations can't be written, as `is_held` says, and leaves them in
     /// the journal for later. The oldest event of each such Observation stays in memory, and so do split events and
     /// those before them. Returns whether any event was dropped.
-    pub fn pass_over(&mut self, held: impl Fn(&str) -> bool) -> bool {
-        let before = self.skipped.records;
+    pub fn pass_over(&mut self, is_held: impl Fn(&str) -> bool) -> bool {
+        let before = self.skipped.count;
         let lanes = self.lanes.iter();
-        let long = lanes.filter(|(name, lane)| lane.waiting.len() > 1 && held(name));
-        let names: Vec<_> = long.map(|(name, _)| Arc::clone(name)).collect();
+        let held_lanes = lanes.filter(|(name, lane)| lane.waiting.len() > 1 && is_held(name));
+        let names: Vec<_> = held_lanes.map(|(name, _)| Arc::clone(name)).collect();
         for name in names {
             self.drop_lane_tail(&name);
         }
-        self.skipped.records > before
+        self.skipped.count > before
     }
 
     fn drop_lane_tail(&mut self, name: &Arc<str>) {
@@ -83,34 +87,37 @@ impl Window {
                 return;
             };
             let position = last.id.record.position;
-            let alone = self.records.get(&position).map(|open| open.writes == 1);
-            if alone != Some(true) {
+            let is_unsplit = self
+                .records
+                .get(&position)
+                .map(|pending| pending.writes == 1);
+            if is_unsplit != Some(true) {
                 return;
             }
             lane.waiting.pop_back();
             self.remove_record(position);
-            self.skipped.note(position);
-            self.skipped.held.insert(Arc::clone(name));
+            self.skipped.record_skip(position);
+            self.skipped.held_names.insert(Arc::clone(name));
         }
     }
 
     /// Records that the Observation `name` was written. If later events for it were skipped after failed writes,
     /// returns the position of the first skipped event, from which the journal is to be read again.
     pub fn let_in(&mut self, name: &str) -> Option<Position> {
-        if !self.skipped.held.contains(name) {
+        if !self.skipped.held_names.contains(name) {
             return None;
         }
-        std::mem::take(&mut self.skipped).first
+        std::mem::take(&mut self.skipped).first_position
     }
 
     /// Returns how many events the queue has skipped because writes of the same Observations have failed.
     #[must_use]
     pub const fn passed_over(&self) -> usize {
-        self.skipped.records
+        self.skipped.count
     }
 
-    /// Returns how many Observations can't be written yet since their writes have failed, as `held` says.
-    pub fn held(&self, held: impl Fn(&str) -> bool) -> usize {
-        self.lanes.keys().filter(|name| held(name)).count()
+    /// Returns how many Observations can't be written yet since their writes have failed, as `is_held` says.
+    pub fn held(&self, is_held: impl Fn(&str) -> bool) -> usize {
+        self.lanes.keys().filter(|name| is_held(name)).count()
     }
 }

@@ -327,7 +327,7 @@ proptest! {
         }
         prop_assert!(bench.window.is_empty());
         prop_assert_eq!(bench.window.in_flight(), 0);
-        prop_assert!(bench.window.lanes.is_empty() || bench.window.asleep.len() == bench.window.lanes.len());
+        prop_assert!(bench.window.lanes.is_empty() || bench.window.delayed.len() == bench.window.lanes.len());
         for (position, items) in records.iter().enumerate() {
             let end = &done[&Position(u64::try_from(position).unwrap())];
             let sum = end.items.observed + end.items.dead_lettered;

@@ -15,7 +15,7 @@ use base::{IngestorUid, Millis};
 use journal::{Tally, totals};
 
 /// How often to update the metric of gateways that can't be reached. Each update looks at every Ingestor.
-const CHECK_EVERY: Duration = Duration::from_secs(10);
+const GAUGE_EVERY: Duration = Duration::from_secs(10);
 
 impl Reporter {
     /// Returns the counts of an Ingestor's events, and the gateways in which its unfinished ones wait. Gateways
@@ -29,7 +29,7 @@ impl Reporter {
     ) -> (Tally, Vec<Waiting>) {
         let mut tally = Tally::default();
         for log in self.view.logs() {
-            let mut one = log.standing.tally(uid);
+            let mut one = log.states.tally(uid);
             if !log.queues.is_local() {
                 one.backlog = 0;
             }
@@ -44,9 +44,9 @@ impl Reporter {
                 .map(|gate_shut_at| now.saturating_duration_since(gate_shut_at));
             one.written &= open_for.is_none_or(|open_for| open_for >= WRITTEN);
         }
-        let before = ingestor.status.as_ref().map(|status| &status.waiting);
-        let before = before.map_or(&[][..], Vec::as_slice);
-        let waiting = waiting(&backlogs, before, logs.age(now), wall);
+        let stored = ingestor.status.as_ref().map(|status| &status.waiting);
+        let stored = stored.map_or(&[][..], Vec::as_slice);
+        let waiting = waiting(&backlogs, stored, logs.uptime(now), wall);
         let events = waiting
             .iter()
             .map(|one| u64::try_from(one.events).unwrap_or(0));
@@ -57,13 +57,13 @@ impl Reporter {
     /// Checks whether the API server has kept all fields of an Ingestor's status that were written.
     pub(super) fn detect_pruned_fields(&mut self, written: &IngestorStatus, stored: &Ingestor) {
         let stored = stored.status.as_ref();
-        let dropped = stored.is_some_and(|stored| {
+        let is_pruned = stored.is_some_and(|stored| {
             let waiting = !written.waiting.is_empty() && stored.waiting.is_empty();
             let refused =
                 !written.refused_requests.is_empty() && stored.refused_requests.is_empty();
             waiting || refused
         });
-        if dropped && !std::mem::replace(&mut self.server_prunes_fields, true) {
+        if is_pruned && !std::mem::replace(&mut self.server_prunes_fields, true) {
             warn!(
                 "the cluster's CRDs are older than this release, so statuses can't show refused requests and the events of missing gateways: apply the CRDs of this release (zen-fabric crd)"
             );
@@ -74,22 +74,22 @@ impl Reporter {
     pub(super) fn update_missing_gauge(&mut self, now: Instant) {
         let (labelled, updated_at) = &mut self.missing;
         if updated_at
-            .is_some_and(|updated_at| now.saturating_duration_since(updated_at) < CHECK_EVERY)
+            .is_some_and(|updated_at| now.saturating_duration_since(updated_at) < GAUGE_EVERY)
         {
             return;
         }
         *updated_at = Some(now);
         let gauge = &self.shared.metrics.missing;
         let missing = self.shared.missing_gateways();
-        for one in &missing {
+        for gateway in &missing {
             gauge
-                .with_label_values(&[one.gateway.as_str()])
-                .set(one.events);
+                .with_label_values(&[gateway.gateway.as_str()])
+                .set(gateway.events);
         }
-        let names: BTreeSet<String> = missing.into_iter().map(|one| one.gateway).collect();
-        for back in labelled.difference(&names) {
+        let names: BTreeSet<String> = missing.into_iter().map(|gateway| gateway.gateway).collect();
+        for returned in labelled.difference(&names) {
             // An error says that there is no such series.
-            gauge.remove_label_values(&[back.as_str()]).ok();
+            gauge.remove_label_values(&[returned.as_str()]).ok();
         }
         *labelled = names;
     }

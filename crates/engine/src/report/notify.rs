@@ -7,26 +7,26 @@ use ops::kube::failure::Failure;
 
 impl Reporter {
     /// Creates a Kubernetes Event for an Ingestor whose requests were refused for a new reason.
-    pub(super) async fn warn_of_refusals(&self, due: &PendingWrite) {
-        let before = due.ingestor.status.as_ref();
+    pub(super) async fn warn_of_refusals(&self, pending: &PendingWrite) {
+        let before = pending.ingestor.status.as_ref();
         let before = before.map(|status| status.refused_requests.as_slice());
         if let Some(note) =
-            new_refusals_note(before.unwrap_or_default(), &due.status.refused_requests)
+            new_refusals_note(before.unwrap_or_default(), &pending.status.refused_requests)
         {
             let created = self
                 .events
-                .warn(&due.ingestor, "RequestsRefused", "Serve", note);
+                .warn(&pending.ingestor, "RequestsRefused", "Serve", note);
             created.await;
         }
     }
 
     /// Creates an Observation if the Ingestor's sender has fallen silent, or is heard of again. If this core ends
     /// before the status is written, the next one finds the Observation.
-    pub(super) async fn notify_of_silence(&self, due: &PendingWrite) -> Result<(), Failure> {
+    pub(super) async fn notify_of_silence(&self, pending: &PendingWrite) -> Result<(), Failure> {
         let now = self.shared.clock.now();
-        let Some((id, spec)) = silence_notification(&due.ingestor, &due.status, now) else {
+        let Some((id, spec)) = silence_notification(&pending.ingestor, &pending.status, now) else {
             return Ok(());
         };
-        notification::create(&self.context.client, &due.ingestor.metadata, &id, &spec).await
+        notification::create(&self.context.client, &pending.ingestor.metadata, &id, &spec).await
     }
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::{shared::Shared, standby::spec_text, status::RECENT};
+use crate::{shared::Shared, standby::spec_text, status::RECENT_MS};
 use api::Ingestor;
 use base::{Millis, SpecDigest};
 use journal::facts::Facts;
@@ -15,7 +15,7 @@ pub(super) struct Recent {
     pub(super) letter: Option<(Millis, String)>,
     pub(super) expression: Option<(Millis, String)>,
     /// Time until the dead letter or the failed expression is too old for the status, whichever comes first.
-    pub(super) lasts: Option<Duration>,
+    pub(super) expires_in: Option<Duration>,
 }
 
 impl Recent {
@@ -27,7 +27,7 @@ impl Recent {
         now: Millis,
     ) -> Self {
         let is_recent =
-            |failure: &&RecentFailure| now.0.saturating_sub(failure.at_and_why.0.0) < RECENT;
+            |failure: &&RecentFailure| now.0.saturating_sub(failure.at_and_why.0.0) < RECENT_MS;
         let [letter, expression] =
             [&ledger.letter, &ledger.expression].map(|failure| failure.as_ref().filter(is_recent));
         if letter.is_none() && expression.is_none() {
@@ -36,16 +36,16 @@ impl Recent {
         let current = digest_in_force(shared, ingestor, facts);
         let is_current = |failure: &&RecentFailure| {
             let specs = failure.spec.zip(current);
-            specs.is_none_or(|(then, current)| then == current)
+            specs.is_none_or(|(failed_spec, current)| failed_spec == current)
         };
         let [letter, expression] = [letter, expression].map(|failure| failure.filter(is_current));
-        let ends = [letter, expression].into_iter().flatten();
-        let left =
-            ends.map(|failure| Millis(failure.at_and_why.0.0.saturating_add(RECENT)).since(now));
+        let failures = [letter, expression].into_iter().flatten();
+        let remaining = failures
+            .map(|failure| Millis(failure.at_and_why.0.0.saturating_add(RECENT_MS)).since(now));
         let at_and_why =
             |failure: Option<&RecentFailure>| failure.map(|failure| failure.at_and_why.clone());
         Self {
-            lasts: left.min(),
+            expires_in: remaining.min(),
             letter: at_and_why(letter),
             expression: at_and_why(expression),
         }

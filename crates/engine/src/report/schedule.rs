@@ -60,8 +60,9 @@ impl WriteQueue {
     /// until something changes.
     pub(super) fn schedule(&mut self, uid: &IngestorUid, schedule: Option<Schedule>) {
         match self.schedules.remove(uid) {
-            Some(Schedule::Due(change, tried)) => {
-                self.due.remove(&(Reverse(change), tried, uid.clone()));
+            Some(Schedule::Due(change, attempted_at)) => {
+                self.due
+                    .remove(&(Reverse(change), attempted_at, uid.clone()));
             }
             Some(Schedule::Later(at)) => {
                 self.later.remove(&(at, uid.clone()));
@@ -69,8 +70,9 @@ impl WriteQueue {
             None => {}
         }
         match schedule {
-            Some(Schedule::Due(change, tried)) => {
-                self.due.insert((Reverse(change), tried, uid.clone()));
+            Some(Schedule::Due(change, attempted_at)) => {
+                self.due
+                    .insert((Reverse(change), attempted_at, uid.clone()));
             }
             Some(Schedule::Later(at)) => {
                 self.later.insert((at, uid.clone()));
@@ -109,7 +111,7 @@ mod tests {
         for _ in 0..20_000 {
             let uid = IngestorUid(random.random_range(0..30_u8).to_string().into());
             let mut some = || began + Duration::from_secs(random.random_range(0..2_000));
-            let (at, tried) = (some(), Some(some()));
+            let (at, attempted_at) = (some(), Some(some()));
             match random.random_range(0..6_u8) {
                 0 => {
                     queue.schedule(&uid, None);
@@ -118,8 +120,11 @@ mod tests {
                 kind @ 1..4 => {
                     let schedule = match kind {
                         1 => Schedule::Later(at),
-                        2 => Schedule::Due(StatusChange::Counters, tried),
-                        _ => Schedule::Due(StatusChange::Conditions, tried.filter(|_| at > now)),
+                        2 => Schedule::Due(StatusChange::Counters, attempted_at),
+                        _ => Schedule::Due(
+                            StatusChange::Conditions,
+                            attempted_at.filter(|_| at > now),
+                        ),
                     };
                     queue.schedule(&uid, Some(schedule));
                     schedules.insert(uid, schedule);
@@ -128,7 +133,9 @@ mod tests {
                     let due = schedules
                         .iter()
                         .filter_map(|(uid, schedule)| match schedule {
-                            Schedule::Due(change, tried) => Some((Reverse(*change), *tried, uid)),
+                            Schedule::Due(change, attempted_at) => {
+                                Some((Reverse(*change), *attempted_at, uid))
+                            }
                             Schedule::Later(_) => None,
                         });
                     let next = due.min().map(|(_, _, uid)| uid.clone());

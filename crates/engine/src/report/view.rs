@@ -21,15 +21,15 @@ pub(super) struct View {
     /// The gateways' journals, each with how far this core has read the changes of event counts and endpoints.
     logs: Vec<(Arc<Log>, NewsCursor)>,
     /// True if this core has the event counts of every gateway, but for those unreachable for two minutes or more.
-    whole: bool,
+    has_all_counts: bool,
     /// Since when gateways accept events without a break, as far as this core knows; `None`: none does.
     served_since: Option<Instant>,
     /// How long each gateway has been unreachable, from 0 (less than 30 seconds) to 3 (five minutes or more).
-    steps: Vec<(Option<LogId>, u8)>,
-    ingestors: Cursor,
+    outage_stages: Vec<(Option<LogId>, u8)>,
+    ingestor_cursor: Cursor,
     /// Ingestors whose events are being processed. Their statuses are always checked, since nothing announces that
     /// an Observation couldn't be written.
-    working: BTreeSet<IngestorUid>,
+    active_uids: BTreeSet<IngestorUid>,
     backlog: Backlog,
 }
 
@@ -53,85 +53,86 @@ impl Backlog {
 
 impl View {
     /// Reads all changes since the last call. Returns the Ingestors whose status may have to change. If the changes
-    /// are incomplete, this includes all of `known`, as some of these may have been deleted.
+    /// are incomplete, this includes all of `tracked`, as some of these may have been deleted.
     pub(super) fn refresh<'a>(
         &mut self,
         shared: &Shared,
         now: Instant,
-        known: impl Iterator<Item = &'a IngestorUid>,
+        tracked: impl Iterator<Item = &'a IngestorUid>,
     ) -> BTreeSet<IngestorUid> {
         let (holder, tenures) = shared.tenures();
-        let (mut changed, mut all) = (BTreeSet::new(), self.holder != holder);
-        let mut moved = BTreeSet::new();
+        let (mut changed, mut is_all_stale) = (BTreeSet::new(), self.holder != holder);
+        let mut stale_buckets = BTreeSet::new();
         if !Arc::ptr_eq(&self.tenures, &tenures) {
             for (bucket, tenure) in &*tenures {
                 if self.tenures.get(bucket) != Some(tenure) {
-                    moved.insert(*bucket);
+                    stale_buckets.insert(*bucket);
                 }
             }
             let lost = self.tenures.keys().filter(|it| !tenures.contains_key(it));
-            moved.extend(lost);
+            stale_buckets.extend(lost);
         }
         (self.holder, self.tenures) = (holder, tenures);
 
-        all |= self.update_logs(shared.logs.all(), now);
-        let steps = shared.logs.outage_stages(now);
-        all |= self.steps != steps;
-        self.steps = steps;
+        is_all_stale |= self.update_logs(shared.logs.all(), now);
+        let stages = shared.logs.outage_stages(now);
+        is_all_stale |= self.outage_stages != stages;
+        self.outage_stages = stages;
         let is_served = !shared.logs.is_unserved(now);
         self.served_since = self.served_since.or(Some(now)).filter(|_| is_served);
-        let mut recount = all || !moved.is_empty();
-        for (log, heard) in &mut self.logs {
-            let news = log.standing.news(*heard);
-            *heard = news.heard;
+        let mut must_recount = is_all_stale || !stale_buckets.is_empty();
+        for (log, news_cursor) in &mut self.logs {
+            let news = log.states.news(*news_cursor);
+            *news_cursor = news.heard;
             match news.tallies {
-                Since::All => (all, recount) = (true, true),
+                Since::All => (is_all_stale, must_recount) = (true, true),
                 Since::These(uids) => changed.extend(uids.into_iter().map(|(uid, _)| uid)),
             }
             match news.facts {
-                Since::All => all = true,
+                Since::All => is_all_stale = true,
                 Since::These(uids) => changed.extend(uids.into_iter().map(|(uid, _)| uid)),
             }
         }
-        if recount {
+        if must_recount {
             self.count_all(shared, now);
         } else {
             for uid in &changed {
                 self.recount(shared, uid, now);
             }
         }
-        let (cursor, ingestors) = shared.ingestors.since(self.ingestors);
-        self.ingestors = cursor;
+        let (cursor, ingestors) = shared.ingestors.since(self.ingestor_cursor);
+        self.ingestor_cursor = cursor;
         match ingestors {
             Since::All => {
-                all = true;
-                changed.extend(known.cloned());
+                is_all_stale = true;
+                changed.extend(tracked.cloned());
             }
             Since::These(uids) => changed.extend(uids),
         }
         changed.extend(shared.sources.take_changed());
-        let working = shared.slots.uids();
-        changed.extend(std::mem::replace(&mut self.working, working));
-        changed.extend(self.working.iter().cloned());
-        if all {
-            moved = self.tenures.keys().copied().collect();
+        let active = shared.slots.uids();
+        changed.extend(std::mem::replace(&mut self.active_uids, active));
+        changed.extend(self.active_uids.iter().cloned());
+        if is_all_stale {
+            stale_buckets = self.tenures.keys().copied().collect();
         }
-        changed.extend(shared.ingestors.of_buckets(&moved));
+        changed.extend(shared.ingestors.of_buckets(&stale_buckets));
         changed
     }
 
     /// Updates the list of gateways' journals. Returns true if it has changed, or if a journal was reached for the
     /// first time.
     fn update_logs(&mut self, logs: Vec<Arc<Log>>, now: Instant) -> bool {
-        let is_known = |log: &Arc<Log>| log.was_reached() || log.is_missing(now);
-        let whole = logs.iter().all(is_known);
+        let is_known = |log: &Arc<Log>| log.has_answered() || log.is_missing(now);
+        let has_all_counts = logs.iter().all(is_known);
         let before = self.logs.iter().map(|(log, _)| Arc::as_ptr(log));
-        let same = before.eq(logs.iter().map(Arc::as_ptr));
-        if !same {
-            let heard = |log| (log, NewsCursor::default());
-            self.logs = logs.into_iter().map(heard).collect();
+        let is_same_list = before.eq(logs.iter().map(Arc::as_ptr));
+        if !is_same_list {
+            let unread = |log| (log, NewsCursor::default());
+            self.logs = logs.into_iter().map(unread).collect();
         }
-        std::mem::replace(&mut self.whole, whole) != whole || !same
+        std::mem::replace(&mut self.has_all_counts, has_all_counts) != has_all_counts
+            || !is_same_list
     }
 
     fn count_all(&mut self, shared: &Shared, now: Instant) {
@@ -169,14 +170,14 @@ impl View {
     /// Returns whether this core has the event counts of every gateway, so that their sums are complete. It needs
     /// none of gateways that have been unreachable for two minutes or more.
     pub(super) const fn has_all_counts(&self) -> bool {
-        self.whole
+        self.has_all_counts
     }
 
     /// Returns how long gateways have accepted events without a break. `None`: this core may not know the last
     /// events of one of them.
     pub(super) fn served_for(&self, shared: &Shared, now: Instant) -> Option<Duration> {
         let since = self.served_since?;
-        let is_known = self.whole && !shared.logs.is_any_lost(now);
+        let is_known = self.has_all_counts && !shared.logs.is_any_lost(now);
         is_known.then(|| now.saturating_duration_since(since))
     }
 
@@ -191,7 +192,7 @@ impl View {
     }
 
     /// Returns the Ingestors whose events are being processed.
-    pub(super) const fn working(&self) -> &BTreeSet<IngestorUid> {
-        &self.working
+    pub(super) const fn active_uids(&self) -> &BTreeSet<IngestorUid> {
+        &self.active_uids
     }
 }

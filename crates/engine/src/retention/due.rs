@@ -52,14 +52,14 @@ pub fn due(object: &Aging, now: Millis) -> Due {
     if window_is_open(object, now) {
         return Due::No;
     }
-    let before = annotation(object, WINDOW_END).and_then(parse_time);
+    let window_end = annotation(object, WINDOW_END).and_then(parse_time);
     let record = annotation(object, RECORD).and_then(parse_record);
     match (annotation(object, INGESTOR_UID), record) {
         (Some(ingestor), Some(record)) => Due::Unless {
             ingestor: ingestor.to_owned(),
             record,
             logs: logs_counted(record, &object.spec.applied),
-            before,
+            before: window_end,
         },
         // Somebody else's, or its annotations were taken away: nothing of ours depends on it.
         _ => Due::Yes,
@@ -93,7 +93,7 @@ fn parse_log(text: &str) -> Option<LogId> {
 }
 
 fn logs_counted(record: RecordId, applied: &[Applied]) -> Vec<LogId> {
-    let counted = applied.iter().filter_map(|one| parse_log(&one.log));
+    let counted = applied.iter().filter_map(|entry| parse_log(&entry.log));
     let others = counted.filter(|log| *log != record.log);
     [record.log].into_iter().chain(others).collect()
 }

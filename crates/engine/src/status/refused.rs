@@ -12,31 +12,31 @@ use journal::facts::RefusedRequests as GatewayRefusals;
 
 /// How long an Ingestor's status shows that requests were refused, in seconds after the last one with the same
 /// reason. After a weekend it is still there.
-const SHOWN_FOR: i64 = 7 * 86_400;
+const SHOWN_FOR_SECS: i64 = 7 * 86_400;
 
 /// After this many seconds without a refused request for a reason, the next one causes another Kubernetes Event.
 /// API servers keep Events for an hour.
-const EVENT_AGAIN_AFTER: i64 = 3_600;
+const EVENT_AGAIN_SECS: i64 = 3_600;
 
 /// Longest note of a Kubernetes Event, in characters; API servers take 1,024 bytes.
-const NOTE: usize = 500;
+const MAX_NOTE_CHARS: usize = 500;
 
 /// Returns the new list of refused requests, made from the reports of gateways (`reported`) and the stored list
-/// (`before`). Unless every gateway was heard (`is_whole`), no count falls.
+/// (`before`). Unless every gateway was heard (`is_complete`), no count falls.
 #[must_use]
 pub(super) fn merge_refusals(
     reported: &[GatewayRefusals],
     before: &[RefusedRequests],
-    is_whole: bool,
+    is_complete: bool,
     now: Millis,
 ) -> Vec<RefusedRequests> {
     let stored = |reason: &str| before.iter().find(|stored| stored.reason == reason);
-    let mut all: Vec<_> = reported
+    let mut entries: Vec<_> = reported
         .iter()
         .map(|reported| {
             let entry = to_status_entry(reported);
             match stored(&entry.reason) {
-                Some(stored) if !is_whole => RefusedRequests {
+                Some(stored) if !is_complete => RefusedRequests {
                     count: entry.count.max(stored.count),
                     ..with_latest_request(entry, stored)
                 },
@@ -48,16 +48,16 @@ pub(super) fn merge_refusals(
     let is_reported =
         |stored: &&RefusedRequests| reported.iter().any(|one| one.reason == stored.reason);
     let remembered = before.iter().filter(|stored| !is_reported(stored));
-    all.extend(remembered.map(|stored| RefusedRequests {
-        count: if is_whole { 0 } else { stored.count },
+    entries.extend(remembered.map(|stored| RefusedRequests {
+        count: if is_complete { 0 } else { stored.count },
         ..stored.clone()
     }));
-    let today = now.0.div_euclid(1_000);
-    all.retain(|one| today.saturating_sub(seconds(&one.last_time)) < SHOWN_FOR);
+    let now_secs = now.0.div_euclid(1_000);
+    entries.retain(|one| now_secs.saturating_sub(unix_seconds(&one.last_time)) < SHOWN_FOR_SECS);
     // All times have one form, so that they sort as texts.
-    all.sort_by(|a, b| (&b.last_time, &a.reason).cmp(&(&a.last_time, &b.reason)));
-    all.truncate(REFUSALS);
-    all
+    entries.sort_by(|a, b| (&b.last_time, &a.reason).cmp(&(&a.last_time, &b.reason)));
+    entries.truncate(REFUSALS);
+    entries
 }
 
 /// Returns the text of a Kubernetes Event about refused requests; `None`: there is nothing new. It lists the
@@ -67,10 +67,12 @@ pub(crate) fn new_refusals_note(
     before: &[RefusedRequests],
     after: &[RefusedRequests],
 ) -> Option<String> {
-    let is_new = |one: &&RefusedRequests| {
-        let stored = before.iter().find(|stored| stored.reason == one.reason);
-        let since = |stored: &RefusedRequests| seconds(&one.last_time) - seconds(&stored.last_time);
-        one.count > 0 && stored.is_none_or(|stored| since(stored) >= EVENT_AGAIN_AFTER)
+    let is_new = |entry: &&RefusedRequests| {
+        let stored = before.iter().find(|stored| stored.reason == entry.reason);
+        let gap = |stored: &RefusedRequests| {
+            unix_seconds(&entry.last_time) - unix_seconds(&stored.last_time)
+        };
+        entry.count > 0 && stored.is_none_or(|stored| gap(stored) >= EVENT_AGAIN_SECS)
     };
     let new: Vec<_> = after.iter().filter(is_new).collect();
     let RefusedRequests {
@@ -79,12 +81,12 @@ pub(crate) fn new_refusals_note(
         request_id,
         ..
     } = new.first()?;
-    let reasons: Vec<_> = new.iter().map(|one| one.reason.as_str()).collect();
+    let reasons: Vec<_> = new.iter().map(|entry| entry.reason.as_str()).collect();
     let reasons = reasons.join(", ");
     let note = format!(
         "Requests are refused ({reasons}). The last one came from {client} and has the request id {request_id}: {message}"
     );
-    Some(truncate_chars(&note, NOTE))
+    Some(truncate_chars(&note, MAX_NOTE_CHARS))
 }
 
 fn to_status_entry(reported: &GatewayRefusals) -> RefusedRequests {
@@ -98,15 +100,15 @@ fn to_status_entry(reported: &GatewayRefusals) -> RefusedRequests {
     }
 }
 
-/// Cuts a text to `most` characters. A gateway of another release may write longer texts than the CRD allows.
-fn truncate_chars(text: &str, most: usize) -> String {
-    text.chars().take(most).collect()
+/// Cuts a text to `max_chars` characters. A gateway of another release may write longer texts than the CRD allows.
+fn truncate_chars(text: &str, max_chars: usize) -> String {
+    text.chars().take(max_chars).collect()
 }
 
 /// Returns the entry about requests refused for one reason: the count from the gateways (`entry`), and the last
 /// request from them, or from the status (`stored`) if that is later because the gateway that refused it is gone.
 fn with_latest_request(entry: RefusedRequests, stored: &RefusedRequests) -> RefusedRequests {
-    if seconds(&stored.last_time) <= seconds(&entry.last_time) {
+    if unix_seconds(&stored.last_time) <= unix_seconds(&entry.last_time) {
         return entry;
     }
     RefusedRequests {
@@ -115,7 +117,7 @@ fn with_latest_request(entry: RefusedRequests, stored: &RefusedRequests) -> Refu
     }
 }
 
-fn seconds(time: &str) -> i64 {
+fn unix_seconds(time: &str) -> i64 {
     time.parse().map_or(0, Timestamp::as_second)
 }
 
@@ -137,7 +139,7 @@ mod tests {
     /// Returns three fields of each entry: the reason, the number of requests, and the id of the last one.
     fn brief(all: &[RefusedRequests]) -> Vec<(&str, i64, &str)> {
         let all = all.iter();
-        all.map(|it| (&*it.reason, it.count, &*it.request_id))
+        all.map(|entry| (&*entry.reason, entry.count, &*entry.request_id))
             .collect()
     }
 
@@ -154,7 +156,7 @@ mod tests {
         let anew = merge_refusals(&[reported("stale", 1, 190)], &first, true, now);
         let with_latest_request = [("stale", 1, "id-190"), ("bad_signature", 0, "id-150")];
         assert_eq!(brief(&anew), with_latest_request);
-        let after = Millis((150 + SHOWN_FOR) * 1_000);
+        let after = Millis((150 + SHOWN_FOR_SECS) * 1_000);
         let week = merge_refusals(&[], &anew, true, after);
         assert_eq!(brief(&week), [("stale", 0, "id-190")]);
     }
@@ -177,7 +179,7 @@ mod tests {
         assert!(
             new_refusals_note(
                 &first,
-                &status(&[reported("stale", 9, 100 + EVENT_AGAIN_AFTER)])
+                &status(&[reported("stale", 9, 100 + EVENT_AGAIN_SECS)])
             )
             .is_some()
         );

@@ -15,7 +15,7 @@ use base::Millis;
 use controllers::notification;
 
 /// Longest time that senders get to come back after an outage of all gateways, or of the core.
-const COMES_BACK: Duration = Duration::from_hours(1);
+const OUTAGE_GRACE: Duration = Duration::from_hours(1);
 
 /// Time until the next look at an Ingestor whose event is overdue, while a gateway is away that may have it.
 const RECHECK_AFTER: Duration = Duration::from_secs(5);
@@ -25,9 +25,9 @@ pub(super) fn silent_condition(
     inputs: &StatusInputs<'_>,
     last_event: Option<&str>,
 ) -> Option<ConditionState> {
-    let after = expected_every(inputs.ingestor)?;
+    let interval = expected_every(inputs.ingestor)?;
     let status = inputs.ingestor.status.as_ref();
-    match status.and_then(condition) {
+    match status.and_then(find_silent) {
         Some(before) if before.status == "True" => {
             let stored = status.and_then(|status| status.last_event_time.as_deref());
             if last_event == stored {
@@ -36,9 +36,11 @@ pub(super) fn silent_condition(
         }
         Some(before) => {
             let since = quiet_since(before, last_event);
-            let came_back = |served_for: Duration| served_for >= after.min(COMES_BACK);
-            if overdue_at(since, after) <= inputs.now && inputs.served_for.is_some_and(came_back) {
-                let every = duration::format(after);
+            let is_grace_over = |served_for: Duration| served_for >= interval.min(OUTAGE_GRACE);
+            if overdue_at(since, interval) <= inputs.now
+                && inputs.served_for.is_some_and(is_grace_over)
+            {
+                let every = duration::format(interval);
                 let message = format!("no event since {since}, and one is expected every {every}");
                 return Some(condition_true(Reason::EventOverdue, message));
             }
@@ -55,11 +57,15 @@ pub(crate) fn silence_recheck_after(
     status: &IngestorStatus,
     now: Millis,
 ) -> Option<Duration> {
-    let after = expected_every(ingestor)?;
-    let silent = condition(status).filter(|silent| silent.status == "False")?;
+    let interval = expected_every(ingestor)?;
+    let silent = find_silent(status).filter(|silent| silent.status == "False")?;
     let since = quiet_since(silent, status.last_event_time.as_deref());
-    let left = overdue_at(since, after).since(now);
-    Some(if left.is_zero() { RECHECK_AFTER } else { left })
+    let remaining = overdue_at(since, interval).since(now);
+    Some(if remaining.is_zero() {
+        RECHECK_AFTER
+    } else {
+        remaining
+    })
 }
 
 /// Returns an id and the `spec` of the Observation that has to exist before `new` becomes the Ingestor's status.
@@ -73,9 +79,9 @@ pub(crate) fn silence_notification(
     let before = ingestor
         .status
         .as_ref()
-        .and_then(condition)
+        .and_then(find_silent)
         .filter(is_silent);
-    let (id, ended, text) = match (before, condition(new)) {
+    let (id, ended, text) = match (before, find_silent(new)) {
         (None, Some(after)) if is_silent(&after) => {
             (after.message.clone(), false, after.message.clone())
         }
@@ -105,26 +111,26 @@ pub(crate) fn silence_notification(
 }
 
 fn expected_every(ingestor: &Ingestor) -> Option<Duration> {
-    let after = ingestor.spec.silent_after.as_ref();
-    duration::parse(after.filter(|_| ingestor.spec.enabled)?).ok()
+    let interval = ingestor.spec.silent_after.as_ref();
+    duration::parse(interval.filter(|_| ingestor.spec.enabled)?).ok()
 }
 
-fn condition(status: &IngestorStatus) -> Option<&Condition> {
+fn find_silent(status: &IngestorStatus) -> Option<&Condition> {
     let mut conditions = status.conditions.iter();
-    conditions.find(|one| one.type_ == ConditionType::Silent.as_str())
+    conditions.find(|condition| condition.type_ == ConditionType::Silent.as_str())
 }
 
 /// Returns the time of the last event, or when the condition became `False` if that is later: an Ingestor that is
 /// new or was disabled gets the whole time.
 fn quiet_since(silent: &Condition, last_event: Option<&str>) -> Timestamp {
     let last_event = last_event.and_then(|at| at.parse().ok());
-    let began = silent.last_transition_time.0;
-    last_event.map_or(began, |at: Timestamp| at.max(began))
+    let false_since = silent.last_transition_time.0;
+    last_event.map_or(false_since, |at: Timestamp| at.max(false_since))
 }
 
 /// Returns when an event is overdue. Times in a status are rounded down to the second.
-fn overdue_at(since: Timestamp, after: Duration) -> Millis {
-    let due = Millis(since.as_millisecond()).plus(after);
+fn overdue_at(since: Timestamp, interval: Duration) -> Millis {
+    let due = Millis(since.as_millisecond()).plus(interval);
     due.plus(Duration::from_secs(1))
 }
 
@@ -160,8 +166,8 @@ mod tests {
             }
         }
 
-        /// Lets a core look at the Ingestor. If `ends`, the core ends before it writes the status.
-        fn reconcile(&mut self, now: i64, served_for: Option<i64>, ends: bool) {
+        /// Lets a core look at the Ingestor. If `crashes`, the core ends before it writes the status.
+        fn reconcile(&mut self, now: i64, served_for: Option<i64>, crashes: bool) {
             let status = project(&StatusInputs {
                 tally: Tally {
                     last_accepted_at: self.last_event,
@@ -177,7 +183,7 @@ mod tests {
                     self.notified.push(notified);
                 }
             }
-            if !ends {
+            if !crashes {
                 self.ingestor.status = Some(status);
             }
         }

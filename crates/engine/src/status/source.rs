@@ -6,8 +6,8 @@ use feed::{FeedState, Trouble};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{
-    ConditionState, RECENT, StatusInputs, condition_false, condition_true, condition_unknown,
-    reason,
+    ConditionState, RECENT_MS, StatusInputs, condition_false, condition_true, condition_unknown,
+    refusal_reason,
 };
 use api::{
     Ingestor,
@@ -24,7 +24,7 @@ use journal::facts::Refusal;
 
 /// Returns how far the objects or logs that the Ingestor follows were read. Before this core has a report of that,
 /// the status keeps what it says.
-pub(super) fn followed(inputs: &StatusInputs<'_>) -> Option<Followed> {
+pub(super) fn source_progress(inputs: &StatusInputs<'_>) -> Option<Followed> {
     inputs.ingestor.spec.source.inside()?;
     let before = inputs.ingestor.status.as_ref();
     let before = || before.and_then(|status| status.source.clone());
@@ -36,13 +36,13 @@ pub(super) fn followed(inputs: &StatusInputs<'_>) -> Option<Followed> {
 /// Returns whether this status is the first that says from where to go on reading the objects or logs that the
 /// Ingestor follows. From then on no change is missed.
 pub(super) fn has_begun(before: Option<&Followed>, after: Option<&Followed>) -> bool {
-    let place = |followed: &Followed| {
+    let has_position = |followed: &Followed| {
         followed.version.is_some() || followed.list.is_some() || followed.lines.is_some()
     };
-    let Some(after) = after.filter(|after| place(after)) else {
+    let Some(after) = after.filter(|after| has_position(after)) else {
         return false;
     };
-    before.is_none_or(|before| before.of != after.of || !place(before))
+    before.is_none_or(|before| before.of != after.of || !has_position(before))
 }
 
 /// Returns the condition `Ready` of the Ingestor's status, if it is to stay as it is. That is so while this core,
@@ -53,10 +53,10 @@ pub(super) fn ready_of_former_owner<'a>(inputs: &StatusInputs<'a>) -> Option<&'a
         return None;
     }
     ingestor.spec.source.inside()?;
-    let mut old = ingestor.status.iter().flat_map(|status| &status.conditions);
-    old.find(|one| {
-        one.type_ == ConditionType::Ready.as_str()
-            && one.observed_generation == ingestor.metadata.generation
+    let mut stored = ingestor.status.iter().flat_map(|status| &status.conditions);
+    stored.find(|condition| {
+        condition.type_ == ConditionType::Ready.as_str()
+            && condition.observed_generation == ingestor.metadata.generation
     })
 }
 
@@ -74,12 +74,12 @@ pub(super) fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
             condition_unknown(Reason::GatewayUnavailable, message)
         }
         Some(refused @ Refusal::Expression(_)) => {
-            let then = if facts.serving {
+            let consequence = if facts.serving {
                 "; the last valid spec stays in force"
             } else {
                 ""
             };
-            condition_false(reason(refused), format!("{refused}{then}"))
+            condition_false(refusal_reason(refused), format!("{refused}{consequence}"))
         }
         None if facts.generation != inputs.ingestor.metadata.generation => {
             pending("the gateway has no mapping of this generation yet")
@@ -91,19 +91,20 @@ pub(super) fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
 pub(super) fn ready_condition(inputs: &StatusInputs<'_>, source: Inside<'_>) -> ConditionState {
     let namespace = inputs.ingestor.metadata.namespace.as_deref();
     let namespace = namespace.unwrap_or_default();
-    let (kind, place) = (
+    let (kind, scope) = (
         rights::resource(source),
         rights::scope_words(source, namespace),
     );
-    let standing = inputs.source.map(|state| &state.standing);
-    let trouble = match standing {
+    let feed_state = inputs.source.map(|state| &state.standing);
+    let trouble = match feed_state {
         None | Some(FeedState::Begins) => {
             return condition_unknown(Reason::Pending, "the source begins");
         }
         Some(FeedState::Follows | FeedState::CatchesUp | FeedState::Stands(Trouble::Full(_))) => {
-            let part = source.watched().subresource;
-            let what = part.map_or_else(String::new, |part| format!("the {part}s of "));
-            let message = format!("the source follows {what}{kind} {place}");
+            let subresource = source.watched().subresource;
+            let prefix = subresource
+                .map_or_else(String::new, |subresource| format!("the {subresource}s of "));
+            let message = format!("the source follows {prefix}{kind} {scope}");
             return condition_true(Reason::AsExpected, message);
         }
         Some(FeedState::Stands(trouble)) => trouble,
@@ -111,7 +112,7 @@ pub(super) fn ready_condition(inputs: &StatusInputs<'_>, source: Inside<'_>) -> 
     let refused = inputs.facts.and_then(|facts| facts.refused.as_ref());
     if let (Trouble::NoMapping(_), Some(refused @ Refusal::Expression(_))) = (trouble, refused) {
         // No gateway takes events without a mapping.
-        return condition_false(reason(refused), refused.to_string());
+        return condition_false(refusal_reason(refused), refused.to_string());
     }
     let (reason, message) = match trouble {
         Trouble::Forbidden("impersonate") => (
@@ -165,8 +166,8 @@ fn recent_gap<'a>(
     let followed = source.map_or_else(stored, |state| Some(&state.followed));
     let gap = followed?.last_gap.as_ref()?;
     let until = parse_time(&gap.until)?;
-    let left = RECENT - now.0.saturating_sub(until.0);
-    (left > 0).then_some((gap, left))
+    let remaining_ms = RECENT_MS - now.0.saturating_sub(until.0);
+    (remaining_ms > 0).then_some((gap, remaining_ms))
 }
 
 /// Returns how much longer the status has to show that changes of the followed objects or logs may be missing. It
@@ -176,20 +177,20 @@ pub(crate) fn gap_shown_for(
     source: Option<&SourceState>,
     now: Millis,
 ) -> Option<Duration> {
-    let (_, left) = recent_gap(ingestor, source, now)?;
-    u64::try_from(left).ok().map(Duration::from_millis)
+    let (_, remaining_ms) = recent_gap(ingestor, source, now)?;
+    u64::try_from(remaining_ms).ok().map(Duration::from_millis)
 }
 
 /// Returns the condition `Degraded` if an Ingestor's objects or logs can't be read further because too many events
 /// wait in the gateway, or if some of their changes were missed lately.
 pub(super) fn degraded_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
-    let standing = inputs.source.map(|state| &state.standing);
-    if let Some(FeedState::Stands(Trouble::Full(why))) = standing {
+    let feed_state = inputs.source.map(|state| &state.standing);
+    if let Some(FeedState::Stands(Trouble::Full(why))) = feed_state {
         let message = format!("{why}; the source continues when there is room");
         return Some(condition_true(Reason::BacklogFull, message));
     }
     let (gap, _) = recent_gap(inputs.ingestor, inputs.source, inputs.now)?;
-    let what = match gap.missed {
+    let consequence = match gap.missed {
         // Every object's newest version was told.
         Missed::Replaced => return None,
         Missed::Restored => {
@@ -203,6 +204,6 @@ pub(super) fn degraded_condition(inputs: &StatusInputs<'_>) -> Option<ConditionS
         Missed::Containers => "containers beyond the 500th were not followed",
     };
     let (since, until) = (&gap.since, &gap.until);
-    let message = format!("between {since} and {until}, {what}");
+    let message = format!("between {since} and {until}, {consequence}");
     Some(condition_true(Reason::ChangesMissed, message))
 }

@@ -51,7 +51,12 @@ pub(super) fn inputs<'a>(ingestor: &'a Ingestor, facts: Option<&'a Facts>) -> St
 fn brief(status: &IngestorStatus) -> Vec<String> {
     let conditions = status.conditions.iter();
     conditions
-        .map(|c| format!("{}={} {}", c.type_, c.status, c.reason))
+        .map(|condition| {
+            format!(
+                "{}={} {}",
+                condition.type_, condition.status, condition.reason
+            )
+        })
         .collect()
 }
 
@@ -79,7 +84,7 @@ fn healthy_ingestor_is_ready() {
     );
     assert_eq!(status.observed_generation, Some(3));
     let mut conditions = status.conditions.iter();
-    assert!(conditions.all(|one| one.observed_generation == Some(3)));
+    assert!(conditions.all(|condition| condition.observed_generation == Some(3)));
     assert_eq!(status.endpoint, facts.endpoint);
 }
 
@@ -175,7 +180,7 @@ fn every_fault_has_its_condition() {
     for (ingestor, facts, expected) in rows {
         let conditions = brief(&project(&inputs(ingestor, facts)));
         assert!(
-            conditions.iter().any(|one| one == expected),
+            conditions.iter().any(|condition| condition == expected),
             "{expected} not in {conditions:?}"
         );
     }
@@ -218,7 +223,10 @@ fn unused_secret_values_are_reported() {
         ..serving()
     };
     let status = project(&inputs(&plain, Some(&facts)));
-    let ready = status.conditions.iter().find(|one| one.type_ == "Ready");
+    let ready = status
+        .conditions
+        .iter()
+        .find(|condition| condition.type_ == "Ready");
     let message = &ready.unwrap().message;
     assert!(
         message.contains("2 of the values of secret hook")
@@ -270,7 +278,7 @@ fn degraded_ranks_causes_and_expires() {
     assert!(brief(&status).contains(&"Degraded=True WritesHeld".into()));
     assert_eq!(status.conditions[2].message, inputs.held.unwrap());
     inputs.held = None;
-    inputs.now = Millis(reported.0.0 + RECENT);
+    inputs.now = Millis(reported.0.0 + RECENT_MS);
     assert!(brief(&project(&inputs)).contains(&"Degraded=False AsExpected".into()));
 }
 
@@ -311,7 +319,7 @@ fn transition_time_changes_only_with_status() {
         status
             .conditions
             .iter()
-            .map(|c| c.last_transition_time.clone())
+            .map(|condition| condition.last_transition_time.clone())
             .collect()
     };
     assert_eq!(times(&third)[..2], times(&fourth)[..2]);
@@ -383,7 +391,7 @@ fn with_former_status(tally: Tally) -> Ingestor {
 }
 
 /// Returns the counts that the former owner has written.
-fn seen() -> Tally {
+fn former_tally() -> Tally {
     Tally {
         requests: 10,
         observed: 6,
@@ -396,9 +404,9 @@ fn seen() -> Tally {
 
 #[test]
 fn taking_an_ingestor_over_is_no_change() {
-    let (ingestor, facts) = (with_former_status(seen()), serving());
+    let (ingestor, facts) = (with_former_status(former_tally()), serving());
     let after = project(&StatusInputs {
-        tally: seen(),
+        tally: former_tally(),
         ..inputs(&ingestor, Some(&facts))
     });
     let mut owned = after.clone();
@@ -413,7 +421,7 @@ fn taking_an_ingestor_over_is_no_change() {
 
 #[test]
 fn counters_never_fall_while_a_log_is_not_reached() {
-    let (ingestor, facts) = (with_former_status(seen()), serving());
+    let (ingestor, facts) = (with_former_status(former_tally()), serving());
     let before = ingestor.status.clone().unwrap();
     // One of two logs has never been reached.
     let part = Tally {
@@ -455,14 +463,20 @@ fn single_copy_is_not_protected() {
 }
 
 /// Returns an Ingestor that watches Kubernetes objects, and a report of how that stands.
-fn following(standing: FeedState, gap: Option<&Gap>) -> (Ingestor, SourceState) {
+fn following(state: FeedState, gap: Option<&Gap>) -> (Ingestor, SourceState) {
     let informer = json!({ "version": "v1", "resource": "events" });
     let source = json!({ "source": { "webhook": null, "informer": informer } });
     let followed = Followed {
         last_gap: gap.cloned(),
         ..Followed::default()
     };
-    (ingestor(&source), SourceState { followed, standing })
+    (
+        ingestor(&source),
+        SourceState {
+            followed,
+            standing: state,
+        },
+    )
 }
 
 #[test]
@@ -498,8 +512,8 @@ fn source_gap_degrades_for_a_while() {
 fn waiting_source_reports_invalid_mapping() {
     let mut facts = serving();
     let ready = |trouble: fn(String) -> Trouble, facts: &Facts| {
-        let standing = FeedState::Stands(trouble("why".to_owned()));
-        let (ingestor, reported) = following(standing, None);
+        let state = FeedState::Stands(trouble("why".to_owned()));
+        let (ingestor, reported) = following(state, None);
         let inputs = StatusInputs {
             source: Some(&reported),
             ..inputs(&ingestor, Some(facts))

@@ -55,56 +55,60 @@ pub fn waiting(
     age: Duration,
     now: Millis,
 ) -> Vec<Waiting> {
-    let since = |lost_for: Duration| {
+    let lost_at = |lost_for: Duration| {
         let lost_for = i64::try_from(lost_for.as_millis()).unwrap_or(i64::MAX);
         time(Millis(now.0.saturating_sub(lost_for))).to_string()
     };
-    let missing = |stored: Option<&Waiting>, lost_for: Duration| {
+    let missing_since = |stored: Option<&Waiting>, lost_for: Duration| {
         let stored = stored.and_then(|stored| stored.missing_since.clone());
-        stored.or_else(|| (lost_for >= MISSING).then(|| since(lost_for)))
+        stored.or_else(|| (lost_for >= MISSING).then(|| lost_at(lost_for)))
     };
-    let mut all = Vec::new();
-    for one in backlogs {
-        let log = one.log.to_string();
+    let mut entries = Vec::new();
+    for backlog in backlogs {
+        let log = backlog.log.to_string();
         let stored = before.iter().find(|stored| stored.log == log);
-        if one.written {
-            all.extend(stored.map(|stored| Waiting {
-                missing_since: missing(Some(stored), one.lost_for),
+        if backlog.written {
+            entries.extend(stored.map(|stored| Waiting {
+                missing_since: missing_since(Some(stored), backlog.lost_for),
                 ..stored.clone()
             }));
-        } else if one.events > 0 {
-            let is_there = one.lost_for.is_zero();
-            all.push(Waiting {
-                gateway: one.gateway.to_string(),
+        } else if backlog.events > 0 {
+            let is_reachable = backlog.lost_for.is_zero();
+            entries.push(Waiting {
+                gateway: backlog.gateway.to_string(),
                 log,
-                events: saturating_i64(one.events),
-                missing_since: missing(stored.filter(|_| !is_there), one.lost_for),
+                events: saturating_i64(backlog.events),
+                missing_since: missing_since(stored.filter(|_| !is_reachable), backlog.lost_for),
             });
         }
     }
-    let is_known = |stored: &&Waiting| backlogs.iter().any(|one| one.log.to_string() == stored.log);
-    all.extend(
+    let is_known = |stored: &&Waiting| {
+        backlogs
+            .iter()
+            .any(|backlog| backlog.log.to_string() == stored.log)
+    };
+    entries.extend(
         before
             .iter()
             .filter(|stored| !is_known(stored))
             .map(|stored| Waiting {
-                missing_since: missing(Some(stored), age),
+                missing_since: missing_since(Some(stored), age),
                 ..stored.clone()
             }),
     );
     // Those that are missing first, should there be more than the status can hold.
-    all.sort_by(|a, b| {
-        let key = |one: &Waiting| {
+    entries.sort_by(|a, b| {
+        let key = |backlog: &Waiting| {
             (
-                one.missing_since.is_none(),
-                one.gateway.clone(),
-                one.log.clone(),
+                backlog.missing_since.is_none(),
+                backlog.gateway.clone(),
+                backlog.log.clone(),
             )
         };
         key(a).cmp(&key(b))
     });
-    all.truncate(GATEWAYS);
-    all
+    entries.truncate(GATEWAYS);
+    entries
 }
 
 #[cfg(test)]
@@ -127,8 +131,14 @@ mod tests {
     /// Returns for each gateway its name, how many events wait there, and since when it is missing.
     fn brief(all: &[Waiting]) -> Vec<(&str, i64, Option<&str>)> {
         let all = all.iter();
-        all.map(|it| (&*it.gateway, it.events, it.missing_since.as_deref()))
-            .collect()
+        all.map(|entry| {
+            (
+                &*entry.gateway,
+                entry.events,
+                entry.missing_since.as_deref(),
+            )
+        })
+        .collect()
     }
 
     #[test]

@@ -17,7 +17,7 @@ use pacing::hold::{Failed, HoldReason, Holds};
 
 /// Message for the Ingestor's status when processing one of its events has panicked. The panic itself is in the
 /// process's log.
-const MESSAGE: &str = "the engine failed on an event of this Ingestor and tries again; \
+const PANIC_MESSAGE: &str = "the engine failed on an event of this Ingestor and tries again; \
     its log says where (this is a bug)";
 
 /// The right to process an Ingestor's events from one journal, which one task has at a time. It is given back
@@ -26,7 +26,7 @@ struct QueueGuard {
     shared: Arc<Shared>,
     uid: IngestorUid,
     log: LogId,
-    more: Arc<Notify>,
+    wake_up: Arc<Notify>,
 }
 
 impl QueueGuard {
@@ -34,7 +34,7 @@ impl QueueGuard {
     fn finish_or_restart(&self) -> Option<QueuePermit> {
         self.shared
             .slots
-            .finish_or_restart(&self.uid, self.log, &self.more)
+            .finish_or_restart(&self.uid, self.log, &self.wake_up)
     }
 }
 
@@ -50,14 +50,14 @@ pub(crate) async fn run(
     shared: Arc<Shared>,
     uid: IngestorUid,
     permit: QueuePermit,
-    more: Arc<Notify>,
+    wake_up: Arc<Notify>,
 ) {
     let log = permit.claimed().log.id;
     let guard = QueueGuard {
         shared,
         uid,
         log,
-        more,
+        wake_up,
     };
     let mut permit = Some(permit);
     while let Some(current) = permit {
@@ -72,8 +72,13 @@ pub(crate) async fn run(
 async fn run_until_no_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
     let QueueGuard { shared, uid, .. } = guard;
     loop {
-        let more = Arc::clone(&guard.more);
-        let queue = Queue::new(Arc::clone(shared), Arc::clone(claimed), uid.clone(), more);
+        let wake_up = Arc::clone(&guard.wake_up);
+        let queue = Queue::new(
+            Arc::clone(shared),
+            Arc::clone(claimed),
+            uid.clone(),
+            wake_up,
+        );
         // Nothing of the queue is used again; what it shares is behind locks that outlive a panic.
         if AssertUnwindSafe(queue.run()).catch_unwind().await.is_ok() {
             return;
@@ -82,7 +87,7 @@ async fn run_until_no_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
         let now = shared.clock.instant();
         let failed = Failed {
             reason: HoldReason::Unexpected,
-            message: MESSAGE,
+            message: PANIC_MESSAGE,
             retry_after: None,
         };
         let jitter = shared.jitter();

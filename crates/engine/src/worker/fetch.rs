@@ -8,7 +8,7 @@ use std::{
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
-    MOST_BYTES, MOST_ITEMS, Queue,
+    MAX_BYTES, MAX_ITEMS, Queue,
     tenant::{Tenant, check_tenant},
 };
 use crate::{
@@ -49,17 +49,17 @@ impl TimeSlice {
 pub(super) struct Fetched {
     pub(super) decided: Vec<Decided>,
     /// True if the journal has no more events of the Ingestor.
-    pub(super) exhausted: bool,
+    pub(super) is_caught_up: bool,
     /// Why the next event can't be processed yet, such as missing settings. `None`: nothing is in the way.
     pub(super) trouble: Option<Trouble>,
     /// Part of the memory budget that these events take, with the Observations that they become.
-    pub(super) room: Option<OwnedSemaphorePermit>,
+    pub(super) memory: Option<OwnedSemaphorePermit>,
 }
 
 impl Fetched {
     /// Stops reading before an event that can't be processed yet. The event is read again later.
     fn stop_for(&mut self, trouble: Trouble) {
-        self.exhausted = false;
+        self.is_caught_up = false;
         self.trouble = Some(trouble);
     }
 }
@@ -82,7 +82,7 @@ pub(super) fn try_reserve_memory(
     claimed: &ClaimedBucket,
     limit: FetchLimit,
 ) -> Option<OwnedSemaphorePermit> {
-    let budget = Arc::clone(&claimed.log.budget);
+    let budget = Arc::clone(&claimed.log.memory_budget);
     budget.try_acquire_many_owned(kib(limit)).ok()
 }
 
@@ -90,18 +90,18 @@ fn kib(limit: FetchLimit) -> u32 {
     u32::try_from(limit.bytes.div_ceil(1_024)).unwrap_or(u32::MAX)
 }
 
-/// Fetches events from the journal and works out what becomes of them. Waits for free memory unless `room` has it.
+/// Fetches events from the journal and works out what becomes of them. Waits for free memory unless `memory` has it.
 pub(super) async fn fetch(
     shared: Arc<Shared>,
     claimed: Arc<ClaimedBucket>,
     uid: IngestorUid,
     (after, limit): (Option<Position>, FetchLimit),
-    room: Option<OwnedSemaphorePermit>,
+    memory: Option<OwnedSemaphorePermit>,
 ) -> Result<Fetched, SubscriptionError> {
-    let room = if room.is_some() {
-        room
+    let memory = if memory.is_some() {
+        memory
     } else {
-        let budget = Arc::clone(&claimed.log.budget);
+        let budget = Arc::clone(&claimed.log.memory_budget);
         budget.acquire_many_owned(kib(limit)).await.ok()
     };
     shared.slots.mark_fetching(&uid, claimed.log.id);
@@ -111,13 +111,13 @@ pub(super) async fn fetch(
     let journal::Fetched { records, end } = records?;
     let mut fetched = Fetched {
         decided: Vec::with_capacity(records.len()),
-        exhausted: end,
+        is_caught_up: end,
         trouble: None,
-        room,
+        memory,
     };
     let mut tenants: Vec<(Arc<Home>, Tenant)> = Vec::new();
     let (mut items, mut size) = (0, 0);
-    let mut slice = TimeSlice(shared.clock.instant());
+    let mut time_slice = TimeSlice(shared.clock.instant());
     for record in records {
         let decider = match decider(&shared, &claimed, &record).await? {
             Ok(decider) => decider,
@@ -126,16 +126,16 @@ pub(super) async fn fetch(
                 break;
             }
         };
-        let known = tenants.iter().find(|(home, _)| *home == decider.home);
-        let tenant = if let Some((_, tenant)) = known {
+        let checked = tenants.iter().find(|(home, _)| *home == decider.home);
+        let tenant = if let Some((_, tenant)) = checked {
             tenant.clone()
         } else {
             let tenant = check_tenant(&shared, &decider.home).await;
             tenants.push((Arc::clone(&decider.home), tenant.clone()));
             tenant
         };
-        let deciding = context::decide_span(record.event.traceparent.as_deref());
-        let mut decision = deciding.in_scope(|| decider.compiled.decide(&record));
+        let span = context::decide_span(record.event.traceparent.as_deref());
+        let mut decision = span.in_scope(|| decider.compiled.decide(&record));
         match tenant {
             Tenant::Same => {}
             Tenant::Dead(reason, message) => dead_letter_all(&mut decision, reason, &message),
@@ -145,10 +145,10 @@ pub(super) async fn fetch(
             }
         }
         // The name of an Observation follows from the event's id with the strategy `event`.
-        let by_name = decider.compiled.spec().dedup.strategy == Strategy::Event;
+        let dedups_by_name = decider.compiled.spec().dedup.strategy == Strategy::Event;
         let decided = Decided {
             size: decision.size(),
-            delivery: Delivery::of(&record).filter(|_| !by_name),
+            delivery: Delivery::of(&record).filter(|_| !dedups_by_name),
             record,
             home: decider.home,
             decision,
@@ -157,14 +157,14 @@ pub(super) async fn fetch(
         size += decided.size;
         fetched.decided.push(decided);
         // The rest is read again when this is written: a small body may explode into much.
-        if items >= MOST_ITEMS / 2
-            || size >= MOST_BYTES / 2
-            || !grow_reservation(&mut fetched.room, size, &claimed)
+        if items >= MAX_ITEMS / 2
+            || size >= MAX_BYTES / 2
+            || !grow_reservation(&mut fetched.memory, size, &claimed)
         {
-            fetched.exhausted = false;
+            fetched.is_caught_up = false;
             break;
         }
-        slice.yield_if_spent(&*shared.clock).await;
+        time_slice.yield_if_spent(&*shared.clock).await;
     }
     Ok(fetched)
 }
@@ -189,29 +189,29 @@ impl Queue {
     /// gateways. A request that led to a dead letter isn't remembered, so that a repetition of it is processed.
     pub(super) fn collect_outcomes(&mut self) {
         let ends = self.window.ended();
-        let whole = ends.iter().filter(|end| end.letters.is_empty());
-        for delivery in whole.filter_map(|end| self.window.delivery(end.position)) {
+        let succeeded = ends.iter().filter(|end| end.letters.is_empty());
+        for delivery in succeeded.filter_map(|end| self.window.delivery(end.position)) {
             self.shared.finished_requests.lock().note(delivery);
         }
-        self.ends.extend(ends);
+        self.uncommitted.extend(ends);
     }
 }
 
-/// Extends the memory reserved in `room` to `size` bytes. Returns false if there isn't enough left.
+/// Extends the memory reserved in `memory` to `size` bytes. Returns false if there isn't enough left.
 fn grow_reservation(
-    room: &mut Option<OwnedSemaphorePermit>,
+    memory: &mut Option<OwnedSemaphorePermit>,
     size: usize,
     claimed: &ClaimedBucket,
 ) -> bool {
-    let Some(room) = room else { return true };
-    let missing = size.div_ceil(1_024).saturating_sub(room.num_permits());
+    let Some(memory) = memory else { return true };
+    let missing = size.div_ceil(1_024).saturating_sub(memory.num_permits());
     let Ok(missing) = u32::try_from(missing) else {
         return false;
     };
-    let budget = Arc::clone(&claimed.log.budget);
+    let budget = Arc::clone(&claimed.log.memory_budget);
     budget
         .try_acquire_many_owned(missing)
-        .map(|more| room.merge(more))
+        .map(|more| memory.merge(more))
         .is_ok()
 }
 
@@ -223,8 +223,8 @@ async fn decider(
     record: &Record,
 ) -> Result<Result<Decider, Trouble>, SubscriptionError> {
     let digest = record.event.spec;
-    let known = shared.specs.get(digest, || None);
-    let found = match known {
+    let cached = shared.specs.get(digest, || None);
+    let compiled = match cached {
         Ok(None) => {
             let call = claimed.log.begin_call(shared.clock.instant());
             let text = claimed.subscription.spec(digest).await;
@@ -232,17 +232,17 @@ async fn decider(
             let text = text?;
             shared.specs.get(digest, || text)
         }
-        known => known,
+        cached => cached,
     };
-    Ok(decider_or_hold(record, found))
+    Ok(decider_or_hold(record, compiled))
 }
 
 fn decider_or_hold(
     record: &Record,
-    found: Result<Option<Decider>, Error>,
+    compiled: Result<Option<Decider>, Error>,
 ) -> Result<Decider, Trouble> {
     let digest = record.event.spec;
-    let message = match found {
+    let message = match compiled {
         Ok(Some(decider)) => return Ok(decider),
         Ok(None) => format!("the journal has no text of the decision spec {digest:?}"),
         Err(error) => error.to_string(),

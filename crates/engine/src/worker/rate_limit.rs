@@ -9,8 +9,8 @@ impl Queue {
     /// Limits the writes of Observations to `maxPerMinute` in the Ingestor's current spec. If this core's watch
     /// hasn't shown the Ingestor, asks the API server: it may be new. Events of a deleted Ingestor have no limit.
     pub(super) async fn apply_rate_limit(&mut self) {
-        let known = self.shared.ingestors.get(&self.uid);
-        let per_minute = if let Some(ingestor) = known {
+        let cached = self.shared.ingestors.get(&self.uid);
+        let per_minute = if let Some(ingestor) = cached {
             ingestor.spec.output.observation.max_per_minute
         } else {
             tokio::select! {
@@ -34,7 +34,7 @@ async fn fetch_rate_limit(
     uid: &IngestorUid,
 ) -> Option<u32> {
     let call = claimed.log.begin_call(shared.clock.instant());
-    let text = claimed.log.standing.spec_in_force(uid).await;
+    let text = claimed.log.states.spec_in_force(uid).await;
     drop(call);
     let text = text?;
     let digest = text.digest;
@@ -45,6 +45,6 @@ async fn fetch_rate_limit(
         .observations()
         .ingestor(&identity.namespace, &identity.name);
     let ingestor = writer.call(Verb::Get, read).await.ok()?;
-    let same = ingestor.metadata.uid.as_deref() == Some(&*uid.0);
-    same.then_some(ingestor.spec.output.observation.max_per_minute)?
+    let is_same = ingestor.metadata.uid.as_deref() == Some(&*uid.0);
+    is_same.then_some(ingestor.spec.output.observation.max_per_minute)?
 }

@@ -10,7 +10,7 @@ use pacing::pace::Permission;
 
 /// How many bytes of events a task may keep in memory during a long wait, if it has skipped later ones after failed
 /// writes and left them in the journal. If it kept none, it would have to read and skip all of these again.
-const KEPT_BYTES: usize = 128 * 1_024;
+const MAX_KEPT_BYTES: usize = 128 * 1_024;
 /// If an Ingestor's writes have to wait for longer than this, its events are dropped from memory and read from the
 /// journal again later. The wait for more events to count in one write, [`COALESCE`](super::COALESCE), is shorter.
 const LONG_WAIT: Duration = Duration::from_millis(1_500);
@@ -21,16 +21,16 @@ impl Queue {
     /// Handles the notice that there are new events, or that the Ingestor's writes work again after failures. Ends
     /// this task's wait, unless all writes of the Ingestor have to wait.
     pub(super) fn on_more_events(&mut self) {
-        self.exhausted = false;
+        self.is_caught_up = false;
         let now = self.shared.clock.instant();
         let ledger = self.account.lock();
-        let others = !ledger.holds.holds_all() && ledger.pace.check(now) == Permission::Now;
-        let freed = ledger.freed;
+        let may_write = !ledger.holds.holds_all() && ledger.pace.check(now) == Permission::Now;
+        let recoveries = ledger.freed;
         drop(ledger);
-        if std::mem::replace(&mut self.freed, freed) != freed {
+        if std::mem::replace(&mut self.seen_recoveries, recoveries) != recoveries {
             self.window.wake_all();
         }
-        if others && self.parked.is_some_and(|until| until.is_some()) {
+        if may_write && self.parked.is_some_and(|until| until.is_some()) {
             self.parked = None;
         }
     }
@@ -52,7 +52,7 @@ impl Queue {
     pub(super) fn is_busy(&self) -> bool {
         !self.writing.is_empty()
             || self.committing.is_some()
-            || !self.ends.is_empty()
+            || !self.uncommitted.is_empty()
             || self.fetching.is_some()
     }
 
@@ -67,16 +67,16 @@ impl Queue {
         }
         if self.is_draining() {
             let now = self.shared.clock.instant();
-            let can_go_on = self.phase != Phase::Closing
+            let can_write = self.phase != Phase::Closing
                 && self.window.has_ready(now)
                 && self.paced_until.is_none();
-            if can_go_on && !self.account.lock().pace.is_paused() {
+            if can_write && !self.account.lock().pace.is_paused() {
                 return false;
             }
             return true;
         }
-        let done = self.window.is_empty() && self.exhausted && self.parked.is_none();
-        if !done {
+        let is_done = self.window.is_empty() && self.is_caught_up && self.parked.is_none();
+        if !is_done {
             return false;
         }
         if self
@@ -84,15 +84,15 @@ impl Queue {
             .slots
             .leave_if_idle(&self.uid, self.claimed.log.id)
         {
-            let runs = self.shared.slots.is_running(&self.uid);
-            if !runs && self.shared.ingestors.get(&self.uid).is_none() {
+            let runs_elsewhere = self.shared.slots.is_running(&self.uid);
+            if !runs_elsewhere && self.shared.ingestors.get(&self.uid).is_none() {
                 self.shared.accounts.close(&self.uid);
             }
             return true;
         }
-        self.exhausted = false;
+        self.is_caught_up = false;
         // Records came at this very moment: around again, without waiting for a second notice.
-        self.more.notify_one();
+        self.wake_up.notify_one();
         false
     }
 
@@ -100,15 +100,15 @@ impl Queue {
         if let Some(parked) = self.parked {
             return parked;
         }
-        let closes = match self.phase {
+        let closes_at = match self.phase {
             Phase::Flushing(until) => Some(until),
             Phase::Running | Phase::Closing => None,
         };
         let times = [
             self.window.next_wake(),
             self.paced_until,
-            self.not_before,
-            closes,
+            self.retry_at,
+            closes_at,
         ];
         times.into_iter().flatten().min()
     }
@@ -125,18 +125,18 @@ impl Queue {
         self.window
             .pass_over(|name| ledger.holds.attempts(name) > 0);
         drop(ledger);
-        if self.window.bytes() > KEPT_BYTES {
+        if self.window.bytes() > MAX_KEPT_BYTES {
             return false;
         }
-        if self.keeper_permit.is_none() {
-            self.keeper_permit = Arc::clone(&self.claimed.log.keepers)
+        if self.unbudgeted_permit.is_none() {
+            self.unbudgeted_permit = Arc::clone(&self.claimed.log.unbudgeted_queues)
                 .try_acquire_owned()
                 .ok();
         }
-        if self.keeper_permit.is_some() {
-            self.room = None;
+        if self.unbudgeted_permit.is_some() {
+            self.memory = None;
         }
-        self.keeper_permit.is_some()
+        self.unbudgeted_permit.is_some()
     }
 
     /// Drops all events of this task from memory if none can be written soon. The journal delivers them again.
@@ -144,26 +144,28 @@ impl Queue {
         if self.is_busy() || self.parked.is_some() || self.is_draining() {
             return;
         }
-        let (paused, held) = {
+        let (is_paused, is_held) = {
             let ledger = self.account.lock();
             (ledger.pace.is_paused(), !ledger.holds.is_free())
         };
-        let can_go_on = self.window.has_ready(now) && self.paced_until.is_none();
-        let long = if held { LONG_HELD_WAIT } else { LONG_WAIT };
-        let wake = self.next_wake();
-        let far = wake.is_some_and(|at| at > now + long);
+        let can_write = self.window.has_ready(now) && self.paced_until.is_none();
+        let long_wait = if is_held { LONG_HELD_WAIT } else { LONG_WAIT };
+        let wake_at = self.next_wake();
+        let is_long_wait = wake_at.is_some_and(|at| at > now + long_wait);
         // Records are kept only while nobody waits for the room that they take.
-        let scarce = self.claimed.log.budget.available_permits() == 0;
-        let passing = self.window.passed_over() > 0 && self.window.bytes() <= KEPT_BYTES && !scarce;
-        if paused || (!can_go_on && far && !passing) {
+        let is_memory_short = self.claimed.log.memory_budget.available_permits() == 0;
+        let keeps_records = self.window.passed_over() > 0
+            && self.window.bytes() <= MAX_KEPT_BYTES
+            && !is_memory_short;
+        if is_paused || (!can_write && is_long_wait && !keeps_records) {
             self.window.clear();
-            self.room = None;
-            self.keeper_permit = None;
+            self.memory = None;
+            self.unbudgeted_permit = None;
             self.acquiring = None;
             self.permit = None;
             self.cursor = None;
-            self.exhausted = false;
-            self.parked = Some(if paused { None } else { wake });
+            self.is_caught_up = false;
+            self.parked = Some(if is_paused { None } else { wake_at });
         }
     }
 }

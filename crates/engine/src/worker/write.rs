@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Instant};
 use futures::FutureExt as _;
 use tracing::{info, warn};
 
-use super::{BATCH_ITEMS, COALESCE, MOST_WRITES, Phase, Queue, is_full, tenant};
+use super::{BATCH_ITEMS, COALESCE_FOR, MAX_WRITES, Phase, Queue, is_full, tenant};
 use crate::{
     queue::Batch,
     writer::{Scope, Trouble, Written},
@@ -45,7 +45,7 @@ impl Queue {
             }
             ledger.pace.spend(now);
             drop(ledger);
-            let (shared, counted) = (Arc::clone(&self.shared), account.begin_write());
+            let (shared, in_flight) = (Arc::clone(&self.shared), account.begin_write());
             let write = async move {
                 let writer = if permit.is_probe() {
                     // A probe shows one Ingestor's troubles, which are known, so the server's width
@@ -55,7 +55,7 @@ impl Queue {
                     &shared.writer
                 };
                 let written = tenant::write(&shared, writer, &batch).await;
-                drop((permit, counted));
+                drop((permit, in_flight));
                 (batch, written)
             };
             self.writing.push(write.boxed());
@@ -69,7 +69,7 @@ impl Queue {
     fn may_write(&mut self, now: Instant, account: &Account) -> bool {
         // A queue isn't told when a write in another log ends, so it must not wait for one: its
         // first write is always allowed.
-        let beside = if self.writing.is_empty() {
+        let in_flight = if self.writing.is_empty() {
             0
         } else {
             account.writes_in_flight()
@@ -77,13 +77,13 @@ impl Queue {
         let ledger = account.lock();
         // This is always called, and first: it wakes the names whose time has come. One that isn't
         // woken would wake this queue again and again.
-        let idle = !self.window.has_ready(now)
+        let is_blocked = !self.window.has_ready(now)
             || self.phase == Phase::Closing
             || !self.shared.is_gate_open()
-            || self.writing.len() >= ledger.holds.width(MOST_WRITES)
+            || self.writing.len() >= ledger.holds.width(MAX_WRITES)
             || self.parked.is_some()
-            || !self.shared.limiter.has_room_for(beside);
-        if idle {
+            || !self.shared.limiter.has_room_for(in_flight);
+        if is_blocked {
             return false;
         }
         match ledger.pace.check(now) {
@@ -98,7 +98,7 @@ impl Queue {
 
     pub(super) fn on_written(&mut self, batch: Batch, written: Written) {
         let now = self.shared.clock.instant();
-        let counts = batch
+        let is_aggregate = batch
             .items
             .first()
             .is_some_and(|work| matches!(work.item.dedup, DedupKind::Aggregate { .. }));
@@ -106,13 +106,13 @@ impl Queue {
             self.window.singly(&batch.name);
         }
         if !written.ends.is_empty() {
-            let freed = {
+            let has_recovered = {
                 let mut ledger = self.account.lock();
-                let freed = ledger.holds.succeeded(&batch.name);
-                ledger.freed += u64::from(freed);
-                freed
+                let has_recovered = ledger.holds.succeeded(&batch.name);
+                ledger.freed += u64::from(has_recovered);
+                has_recovered
             };
-            if freed {
+            if has_recovered {
                 info!(ingestor = %self.uid, "writes continue");
                 self.window.wake_all();
                 self.shared
@@ -123,24 +123,25 @@ impl Queue {
                 // A fetch that is under way began behind the records that were passed over.
                 self.fetching = None;
                 self.cursor = first.0.checked_sub(1).map(Position);
-                self.exhausted = false;
+                self.is_caught_up = false;
             }
         }
         if let Some(trouble) = &written.trouble {
             self.hold_writes(&batch.name, trouble);
         }
-        let whole = self.window.waiting(&batch.name) >= BATCH_ITEMS;
-        let coalesce = counts && !written.ends.is_empty() && !self.is_draining() && !whole;
-        let until = coalesce.then(|| now + COALESCE);
+        let has_full_batch = self.window.waiting(&batch.name) >= BATCH_ITEMS;
+        let coalesce =
+            is_aggregate && !written.ends.is_empty() && !self.is_draining() && !has_full_batch;
+        let until = coalesce.then(|| now + COALESCE_FOR);
         self.window.finished(batch, written.ends, until);
     }
 
     /// Ends the wait of Observations whose next write was only delayed to count more events, if no more can join:
     /// the write has as many as it may, or no more events fit into memory.
     pub(super) fn wake_gathered(&mut self) {
-        let full = is_full(&self.window);
+        let is_window_full = is_full(&self.window);
         self.window
-            .wake_gathered(|waiting| full || waiting >= BATCH_ITEMS);
+            .wake_gathered(|waiting| is_window_full || waiting >= BATCH_ITEMS);
     }
 
     pub(super) fn hold_writes(&self, name: &str, trouble: &Trouble) {
@@ -152,11 +153,11 @@ impl Queue {
             retry_after: trouble.retry_after,
         };
         let mut ledger = self.account.lock();
-        let began = match trouble.scope {
+        let new_hold = match trouble.scope {
             Scope::Name => ledger.holds.name_failed(now, name, failed, jitter),
             Scope::Ingestor => ledger.holds.ingestor_failed(now, failed, jitter),
         };
-        if let Some(hold) = began {
+        if let Some(hold) = new_hold {
             self.shared.metrics.holding(hold.reason);
             warn!(
                 ingestor = %self.uid, reason = hold.reason.as_str(), message = %hold.message,

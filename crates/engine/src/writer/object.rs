@@ -39,25 +39,25 @@ pub(super) fn with_own_id(work: &Work) -> Option<Work> {
         return None;
     }
     let event_id = names::apart(event_id, &work.payload.0);
-    let ingestor = ingestor(item)?;
-    let mut other = Item {
+    let ingestor = naming_identity(item)?;
+    let mut renamed = Item {
         name: names::event(&ingestor, &event_id, item.index),
         ..item.as_ref().clone()
     };
     let label = names::event_label(&ingestor, &event_id);
-    other.labels.insert(EVENT_LABEL.to_owned(), label);
-    other.annotations.insert(EVENT_ID.to_owned(), event_id);
+    renamed.labels.insert(EVENT_LABEL.to_owned(), label);
+    renamed.annotations.insert(EVENT_ID.to_owned(), event_id);
     Some(Work {
-        item: Arc::new(other),
+        item: Arc::new(renamed),
         ..work.clone()
     })
 }
 
-/// Returns the event with the name of the Observation that follows the one with the UID `before`: see
+/// Returns the event with the name of the Observation that follows the one with the UID `previous_uid`: see
 /// [`names::after`].
-pub(super) fn with_next_name(work: &Work, before: &str) -> Option<Work> {
+pub(super) fn with_next_name(work: &Work, previous_uid: &str) -> Option<Work> {
     let item = Item {
-        name: names::after(&ingestor(&work.item)?, before),
+        name: names::after(&naming_identity(&work.item)?, previous_uid),
         ..work.item.as_ref().clone()
     };
     Some(Work {
@@ -67,7 +67,7 @@ pub(super) fn with_next_name(work: &Work, before: &str) -> Option<Work> {
 }
 
 /// Returns the Ingestor of an event, as far as names of Observations follow from it.
-fn ingestor(item: &Item) -> Option<Identity> {
+fn naming_identity(item: &Item) -> Option<Identity> {
     Some(Identity {
         uid: item.annotations.get(INGESTOR_UID)?.clone(),
         name: names::beginning(&item.name).to_owned(),
@@ -90,7 +90,7 @@ pub(super) fn with_sum<'a>(
 /// Returns a plain Observation to try after the one of `work` was refused: it has every field, none with a strange
 /// value, and the same namespace and labels. If it is refused too, the event isn't the reason.
 pub(super) fn plain_probe(work: &Work) -> (String, Bytes) {
-    let at = Time(Timestamp::UNIX_EPOCH);
+    let epoch_time = Time(Timestamp::UNIX_EPOCH);
     let mut details = Map::new();
     details.insert("plain".to_owned(), Value::Bool(true));
     let mut object = Observation::new(
@@ -100,7 +100,7 @@ pub(super) fn plain_probe(work: &Work) -> (String, Bytes) {
             category: Category::Operations,
             severity: Severity::Info,
             event_type: "plain".to_owned(),
-            detected_at: at.clone(),
+            detected_at: epoch_time.clone(),
             // An older CRD would refuse the field, and the whole Ingestor would wait.
             ended: None,
             resource: Some(Resource {
@@ -111,8 +111,8 @@ pub(super) fn plain_probe(work: &Work) -> (String, Bytes) {
             }),
             details,
             count: 1,
-            first_seen: Some(at.clone()),
-            last_seen: Some(at),
+            first_seen: Some(epoch_time.clone()),
+            last_seen: Some(epoch_time),
             applied: vec![Applied {
                 log: work.id.record.log.to_string(),
                 position: 1,
@@ -123,9 +123,9 @@ pub(super) fn plain_probe(work: &Work) -> (String, Bytes) {
     );
     object.metadata.namespace = Some(work.home.namespace.to_string());
     object.metadata.labels = Some(work.item.labels.clone());
-    let short = [RECORD, PAYLOAD, INGESTOR_UID, RECEIVED_AT, WINDOW_END];
+    let kept_names = [RECORD, PAYLOAD, INGESTOR_UID, RECEIVED_AT, WINDOW_END];
     let annotations = work.item.annotations.iter();
-    let annotations = annotations.filter(|(name, _)| short.contains(&name.as_str()));
+    let annotations = annotations.filter(|(name, _)| kept_names.contains(&name.as_str()));
     object.metadata.annotations = Some(
         annotations
             .map(|(name, value)| (name.clone(), value.clone()))

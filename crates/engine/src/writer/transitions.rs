@@ -16,14 +16,14 @@ use crate::{
 
 /// Maximum number of Observations for one alert in a window. Each event reads all of them, so an alert that goes on
 /// and off all the time must not get more.
-const MOST: usize = 101;
+const MAX_TRANSITIONS: usize = 101;
 
 impl Writer {
     /// Creates the Observation of an event that changes whether something has ended.
     pub(super) async fn write_transition(&self, event: &Work) -> Result<ItemEnd, Failure> {
         let mut work = event.clone();
         let mut is_transition = true;
-        for _ in 0..MOST {
+        for _ in 0..MAX_TRANSITIONS {
             if is_transition {
                 match self.create(&work, work.item.spec.clone()).await {
                     Err(failure) if verdict(&failure) == Verdict::Look => {}

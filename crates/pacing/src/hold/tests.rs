@@ -54,12 +54,12 @@ fn probe_prefers_healthy_names() {
 #[test]
 fn the_table_of_names_is_bounded() {
     let (mut holds, now) = (Holds::default(), now());
-    for name in 0..10 * MOST_NAMES {
+    for name in 0..10 * MAX_HELD_NAMES {
         let name = name.to_string();
         holds.name_failed(now, &name, failed(HoldReason::ServerError), 1.0);
         holds.succeeded("good");
     }
-    assert!(holds.names.len() <= MOST_NAMES);
+    assert!(holds.name_holds.len() <= MAX_HELD_NAMES);
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn the_server_may_ask_for_longer_but_not_for_a_day() {
     asked.retry_after = Some(Duration::from_hours(24));
     let later = now + Duration::from_secs(9);
     holds.ingestor_failed(later, asked, 0.0);
-    assert_eq!(holds.wait(later, "x"), Some(later + LONGEST_ASKED));
+    assert_eq!(holds.wait(later, "x"), Some(later + MAX_RETRY_AFTER));
 }
 
 proptest::proptest! {
