@@ -1,5 +1,4 @@
-//! Implements [`Backlog`], by which the removal of expired Observations learns which events the journals still
-//! have.
+//! Tells the removal of expired Observations which events the journals still have.
 
 use std::num::NonZeroU32;
 
@@ -17,7 +16,7 @@ impl Backlog for Shared {
     }
 
     fn buckets(&self) -> usize {
-        self.tenures().1.len()
+        self.tenures().len()
     }
 
     fn oldest<'a>(
@@ -57,13 +56,11 @@ impl Backlog for Shared {
                 records: NonZeroU32::MIN,
                 bytes: 1,
             };
-            let fetched = claimed.subscription.fetch(&ingestor, after, limit).await;
-            fetched.is_ok_and(|fetched| {
-                fetched
-                    .records
-                    .first()
-                    .is_none_or(|first| first.id != record)
-            })
+            let Ok(fetched) = claimed.subscription.fetch(&ingestor, after, limit).await else {
+                return false;
+            };
+            let next = fetched.records.first();
+            next.is_none_or(|next| next.id != record)
         }
         .boxed()
     }

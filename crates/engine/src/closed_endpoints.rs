@@ -15,27 +15,21 @@ use api::{
     ingestor::{Endpoint, State, shut_out},
 };
 
-/// Maximum number of closed endpoints, which refuse all events, that the metric names. This limits its time series.
+/// Maximum number of closed endpoints that the metric names. This limits its time series.
 const MAX_LABELLED: usize = 100;
 
 #[derive(Debug)]
 pub(super) struct ClosedEndpoints {
-    /// State of the event processing on this core. The reference is weak, since the registry of metrics may exist
-    /// for longer and must not keep the journals open.
+    /// Weak, since the registry of metrics may exist for longer and must not keep the journals open.
     shared: Weak<Shared>,
-    /// Name, help text and labels of the metric of closed endpoints, which refuse all events although senders rely
-    /// on them. Its values are computed whenever the metrics are read.
+    /// Has no values: they are computed whenever the metrics are read.
     descriptor: IntGaugeVec,
 }
 
 impl ClosedEndpoints {
     pub(super) fn new(shared: &Arc<Shared>) -> prometheus::Result<Self> {
-        let described = gauge()?;
-        let shared = Arc::downgrade(shared);
-        Ok(Self {
-            shared,
-            descriptor: described,
-        })
+        let (shared, descriptor) = (Arc::downgrade(shared), gauge()?);
+        Ok(Self { shared, descriptor })
     }
 }
 
@@ -51,14 +45,13 @@ fn closed_series(endpoints: Vec<Endpoint>) -> Vec<MetricFamily> {
     };
     // Without a gateway all are closed. That shows in the metrics of gateways.
     let unserved = Reason::GatewayUnavailable.as_str();
-    let closed = shut_out(endpoints)
-        .into_iter()
-        .filter_map(|endpoint| match endpoint.state {
-            State::Closed { reason, .. } if reason != unserved => {
-                Some([endpoint.namespace, endpoint.ingestor, reason])
-            }
-            State::Open | State::Pending | State::Closed { .. } => None,
-        });
+    let to_labels = |endpoint: Endpoint| match endpoint.state {
+        State::Closed { reason, .. } if reason != unserved => {
+            Some([endpoint.namespace, endpoint.ingestor, reason])
+        }
+        State::Open | State::Pending | State::Closed { .. } => None,
+    };
+    let closed = shut_out(endpoints).into_iter().filter_map(to_labels);
     for labels in closed.take(MAX_LABELLED) {
         gauge.with_label_values(&labels).set(1);
     }
@@ -74,11 +67,9 @@ impl Collector for ClosedEndpoints {
         let Some(shared) = self.shared.upgrade() else {
             return Vec::new();
         };
-        let all = shared.ingestors.all();
-        let all = all
-            .iter()
-            .filter_map(|(_, ingestor)| Endpoint::of(ingestor));
-        closed_series(all.collect())
+        let ingestors = shared.ingestors.all().into_iter();
+        let endpoints = ingestors.filter_map(|(_, ingestor)| Endpoint::of(&ingestor));
+        closed_series(endpoints.collect())
     }
 }
 

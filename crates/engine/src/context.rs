@@ -16,10 +16,7 @@ use journal::{
     outgoing::{Answer, NotSent, Sending},
 };
 
-/// Starts all controllers, and returns what they know of this core.
-///
-/// # Errors
-/// Their metrics are registered already.
+/// Starts all controllers, and returns what they know of this core. Fails if their metrics are registered already.
 pub(super) fn spawn(
     shared: &Arc<Shared>,
     client: Client,
@@ -56,7 +53,7 @@ pub(super) fn spawn(
 
 impl Ownership for Shared {
     fn owned(&self) -> BTreeSet<Bucket> {
-        self.tenures().1.keys().copied().collect()
+        self.tenures().keys().copied().collect()
     }
 
     fn owner(&self, bucket: Bucket) -> Option<(Holder, Epoch)> {
@@ -90,8 +87,7 @@ impl Gateway for Log {
         clock: &'a dyn Clock,
     ) -> BoxFuture<'a, Result<BatchCounts, NotTaken>> {
         async move {
-            let _call = self.begin_call(clock.instant());
-            let appended = self.intake.append_all(batch).await;
+            let appended = self.track(clock, self.intake.append_all(batch)).await;
             if appended.is_ok() {
                 self.mark_answered(clock.instant());
             }

@@ -1,7 +1,6 @@
-//! Creates Kubernetes Events for Ingestors, about problems that a status can't report or that somebody should
-//! notice.
+//! Creates Kubernetes Events about problems of Ingestors that somebody should notice.
 
-use std::{fmt, time::Duration};
+use std::time::Duration;
 
 use kube::{
     Client, Resource as _,
@@ -12,7 +11,7 @@ use tracing::info;
 use api::Ingestor;
 use ops::kube::FIELD_MANAGER;
 
-/// Time limit for the API server's answer when a Kubernetes Event is created.
+/// Time limit for the API server's answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Creates Kubernetes Events in the name of this core.
@@ -21,29 +20,19 @@ pub(super) struct Events {
     reporter: Reporter,
 }
 
-impl fmt::Debug for Events {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Events({:?})", self.reporter.instance)
-    }
-}
-
 impl Events {
-    /// Creates a recorder of Kubernetes Events. `instance` names this core in the Events.
     pub(super) fn new(client: Client, instance: String) -> Self {
-        Self {
-            client,
-            reporter: Reporter {
-                controller: FIELD_MANAGER.to_owned(),
-                instance: Some(instance),
-            },
-        }
+        let reporter = Reporter {
+            controller: FIELD_MANAGER.to_owned(),
+            instance: Some(instance),
+        };
+        Self { client, reporter }
     }
 
-    /// Creates a Kubernetes Event of the type `Warning` for an Ingestor. Returns false if the API server didn't
-    /// accept it.
+    /// Creates a `Warning` for an Ingestor. Returns false if the API server didn't accept it.
     pub(super) async fn warn(
         &self,
-        about: &Ingestor,
+        ingestor: &Ingestor,
         reason: &str,
         action: &str,
         note: impl Into<String>,
@@ -55,11 +44,10 @@ impl Events {
             action: action.to_owned(),
             secondary: None,
         };
-        // The recorder is new each time: one that remembers would look for an Event that is long
-        // gone.
+        // The recorder is new each time: one that remembers would look for an Event that is long gone.
         let recorder = Recorder::new(self.client.clone(), self.reporter.clone());
-        let about = about.object_ref(&());
-        let published = recorder.publish(&event, &about);
+        let object = ingestor.object_ref(&());
+        let published = recorder.publish(&event, &object);
         match tokio::time::timeout(TIMEOUT, published).await {
             Ok(Ok(())) => true,
             Ok(Err(error)) => {

@@ -9,7 +9,6 @@ use std::{
 };
 
 use futures::{FutureExt as _, future::BoxFuture};
-use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use base::{
@@ -49,39 +48,26 @@ pub(super) async fn run(shared: Arc<Shared>, log: Arc<Log>, tasks: Tasks) {
         let error = match opened {
             Ok(subscription) => {
                 log.mark_answered(shared.clock.instant());
-                let closed = CancellationToken::new();
-                let session = shared.open_session(&log, &holder, |number| Session {
-                    number,
-                    subscription,
-                    closed,
-                });
-                let Some(session) = session else { continue };
+                let Some(session) = shared.open_session(&log, &holder, subscription) else {
+                    continue;
+                };
                 has_warned = false;
-                let subscriber = Subscriber::new(&shared, &log, &tasks, session);
-                subscriber.run().await
+                Subscriber::new(&shared, &log, &tasks, session).run().await
             }
             Err(error) => Some(error),
         };
-        let Some(error) = error else {
-            // If the holder has changed, the next subscription is opened at once under the new
-            // name. If the log has closed, it is left alone for a while.
-            if shared.holder().as_ref() == Some(&holder) {
-                back_off(&shared, &detached).await;
+        if let Some(error) = error {
+            if shared.on_subscription_error(&log, &error).is_some() && !has_warned {
+                has_warned = true;
+                warn!(log = %log.id, %error, "a log can't be subscribed to; it is tried again");
             }
+        } else if shared.holder().as_ref() != Some(&holder) {
+            // The next subscription is opened at once, under the new name.
             continue;
-        };
-        if shared.on_subscription_error(&log, &error).is_some() && !has_warned {
-            has_warned = true;
-            warn!(log = %log.id, %error, "a log can't be subscribed to; it is tried again");
         }
-        back_off(&shared, &detached).await;
+        let back_off = tokio::time::sleep(shared.retry_delay());
+        detached.run_until_cancelled(back_off).await;
     }
-}
-
-async fn back_off(shared: &Shared, detached: &CancellationToken) {
-    detached
-        .run_until_cancelled(tokio::time::sleep(shared.retry_delay()))
-        .await;
 }
 
 /// An open subscription to a gateway's journal, in which this core claims its buckets (registers as their owner).
@@ -91,24 +77,14 @@ struct Subscriber<'a> {
     tasks: &'a Tasks,
     session: Session,
     claiming: Option<Claiming>,
-    /// Ingestors with new events whose bucket is still being claimed. Their queues start when the journal has
-    /// answered.
+    /// Ingestors with new events whose bucket is still being claimed. Their queues start after the answer.
     awaiting_claim: HashSet<IngestorUid>,
-    /// True if this core has taken over buckets, or may have, that it still has to claim in the journal.
+    /// True if this core may own buckets that it still has to claim in the journal.
     has_unclaimed: bool,
     /// Time until which more buckets are collected before the next claim; see [`GATHER_CLAIMS`].
     gather_until: Option<Instant>,
     /// Earliest time to ask the journal again for the events of more buckets, after an error or a refusal.
     retry_at: Option<Instant>,
-}
-
-enum Event {
-    Closed,
-    ClaimAnswered(Vec<Claim>, Result<Vec<Fenced>, SubscriptionError>),
-    NewEvents(Result<Vec<IngestorUid>, SubscriptionError>),
-    /// It is time to claim buckets: this core has taken some over, or its permission to begin writes has changed.
-    ClaimDue,
-    Recheck,
 }
 
 impl<'a> Subscriber<'a> {
@@ -142,37 +118,27 @@ impl<'a> Subscriber<'a> {
             let may_ask = self.retry_at.is_none();
             let is_listed = self.shared.ingestors.is_complete();
             let takes_events = !self.shared.draining.is_cancelled();
-            let timer = [self.retry_at, self.gather_until]
-                .into_iter()
-                .flatten()
-                .min();
-            let event = tokio::select! {
+            let timer = self.retry_at.into_iter().chain(self.gather_until).min();
+            let outcome = tokio::select! {
                 biased;
-                () = self.log.detached.cancelled() => Event::Closed,
-                () = self.session.closed.cancelled() => Event::Closed,
-                (claims, answer) = optional(&mut self.claiming) => Event::ClaimAnswered(claims, answer),
+                () = self.log.detached.cancelled() => break None,
+                () = self.session.closed.cancelled() => break None,
+                (claims, answer) = optional(&mut self.claiming) => self.on_claims_answered(&claims, answer),
                 uids = &mut ready, if may_ask && is_listed && takes_events => {
                     ready = subscription.ready();
-                    Event::NewEvents(uids)
+                    uids.map(|uids| self.on_new_events(uids))
                 }
-                () = self.log.claims_changed.notified() => Event::ClaimDue,
-                Ok(()) = gate.changed() => Event::ClaimDue,
-                Ok(()) = ingestors.changed(), if !is_listed => Event::Recheck,
-                () = self.shared.draining.cancelled(), if takes_events => Event::Recheck,
-                () = sleep_until(&*self.shared.clock, timer) => Event::Recheck,
-            };
-            let outcome = match event {
-                Event::Closed => break None,
-                Event::Recheck => Ok(()),
-                Event::ClaimDue => {
+                () = self.log.claims_changed.notified() => {
                     self.schedule_claim();
-                    Ok(())
+                    continue;
                 }
-                Event::ClaimAnswered(claims, answer) => self.on_claims_answered(&claims, answer),
-                Event::NewEvents(uids) => uids.map(|uids| {
-                    self.log.mark_answered(self.shared.clock.instant());
-                    self.start_queues(uids);
-                }),
+                Ok(()) = gate.changed() => {
+                    self.schedule_claim();
+                    continue;
+                }
+                Ok(()) = ingestors.changed(), if !is_listed => continue,
+                () = self.shared.draining.cancelled(), if takes_events => continue,
+                () = sleep_until(&*self.shared.clock, timer) => continue,
             };
             if let Err(error) = outcome
                 && !self.can_continue_after(&error)
@@ -190,7 +156,7 @@ impl<'a> Subscriber<'a> {
         self.gather_until.get_or_insert(until);
     }
 
-    /// Claims the buckets in the journal that are still to be claimed, if this core may write now (`is_gate_open`).
+    /// Claims the owned buckets that are still unclaimed in the journal, if this core may write now.
     fn start_claim(&mut self, is_gate_open: bool) {
         if self.log.take_claim_delay() && self.retry_at.is_none() {
             self.retry_at = Some(self.shared.clock.instant() + self.shared.retry_delay());
@@ -200,7 +166,8 @@ impl<'a> Subscriber<'a> {
             return;
         }
         self.has_unclaimed = false;
-        let claims = self.shared.take_pending_claims(self.log, &self.session);
+        let (log, session) = (self.log.id, self.session.number);
+        let claims = self.shared.owned.lock().take_pending_claims(log, session);
         if claims.is_empty() {
             return;
         }
@@ -228,12 +195,12 @@ impl<'a> Subscriber<'a> {
             log = %self.log.id, claimed = claims.len().saturating_sub(refused), refused,
             "buckets claimed"
         );
-        let uids = std::mem::take(&mut self.awaiting_claim);
-        self.start_queues(uids);
+        for uid in std::mem::take(&mut self.awaiting_claim) {
+            self.start_queue(uid);
+        }
         Ok(())
     }
 
-    /// Returns whether the subscription to the journal goes on after an error.
     fn can_continue_after(&mut self, error: &SubscriptionError) -> bool {
         if matches!(error, SubscriptionError::Closing) {
             return false;
@@ -244,7 +211,8 @@ impl<'a> Subscriber<'a> {
         true
     }
 
-    fn start_queues(&mut self, uids: impl IntoIterator<Item = IngestorUid>) {
+    fn on_new_events(&mut self, uids: Vec<IngestorUid>) {
+        self.log.mark_answered(self.shared.clock.instant());
         for uid in uids {
             self.start_queue(uid);
         }
@@ -252,8 +220,7 @@ impl<'a> Subscriber<'a> {
 
     fn start_queue(&mut self, uid: IngestorUid) {
         let Some(claimed) = self.log.claimed(Bucket::of(&uid)) else {
-            // If no claim is under way, the bucket has just been let go of, and the records are
-            // left to its next owner.
+            // If no claim is under way, the bucket has just been let go of, and its next owner gets the events.
             if self.claiming.is_some() {
                 self.awaiting_claim.insert(uid);
             }

@@ -33,7 +33,6 @@ mod standby;
 pub mod start;
 pub mod status;
 mod storage;
-mod unanswered;
 pub mod verdict;
 mod watch;
 mod worker;

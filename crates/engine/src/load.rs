@@ -1,5 +1,4 @@
-//! Measures the load of each bucket (shard) that this core owns. By these loads the buckets are spread over the
-//! cores.
+//! Measures the load of each bucket that this core owns. By these loads the buckets are spread over the cores.
 
 mod rates;
 
@@ -14,7 +13,6 @@ use base::Bucket;
 use self::rates::Load;
 use super::{metrics::set_gauge, shared::Shared};
 
-/// How often the load of the owned buckets is measured.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 
 /// Measures the events a second in the buckets that this core owns, until the engine stops.
@@ -30,30 +28,31 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
             counted_version = Some(version_now);
             ingestors = shared.ingestors.by_bucket();
         }
-        let (_, tenures) = shared.tenures();
+        let tenures = shared.tenures();
         set_gauge(&shared.metrics.owned, tenures.len());
-        let finished = finished_since_last(&shared, tenures.keys().copied(), &mut last_counts);
+        let mut finished = BTreeMap::new();
+        for bucket in tenures.keys().copied() {
+            let total = shared.finished_in(bucket);
+            let before = last_counts.insert(bucket, total).unwrap_or(total);
+            finished.insert(bucket, total.saturating_sub(before));
+        }
         if let Some(loads) = load.measure(shared.clock.instant(), &finished, &ingestors) {
             shared.with_owned(|owned| owned.queue_load_notice(loads));
         }
     }
 }
 
-/// Returns how many events of each owned bucket were finished since the counts in `last_counts`, and updates these.
-fn finished_since_last(
-    shared: &Shared,
-    owned: impl Iterator<Item = Bucket>,
-    last_counts: &mut BTreeMap<Bucket, u64>,
-) -> BTreeMap<Bucket, u64> {
-    let count = |bucket: Bucket| {
-        let count = shared.finished_by_bucket.get(usize::from(bucket.0))?;
-        Some(count.load(Ordering::Relaxed))
-    };
-    owned
-        .filter_map(|bucket| {
-            let total = count(bucket)?;
-            let before = last_counts.insert(bucket, total).unwrap_or(total);
-            Some((bucket, total.saturating_sub(before)))
-        })
-        .collect()
+impl Shared {
+    /// Counts finished events of a bucket, from which its load is measured.
+    pub(super) fn count_finished(&self, bucket: Bucket, events: usize) {
+        if let Some(count) = self.finished_by_bucket.get(usize::from(bucket.0)) {
+            let events = u64::try_from(events).unwrap_or(u64::MAX);
+            count.fetch_add(events, Ordering::Relaxed);
+        }
+    }
+
+    fn finished_in(&self, bucket: Bucket) -> u64 {
+        let count = self.finished_by_bucket.get(usize::from(bucket.0));
+        count.map_or(0, |count| count.load(Ordering::Relaxed))
+    }
 }

@@ -1,7 +1,7 @@
-//! Keeps the state of each gateway's journal on this core, with the buckets (shards) that the core has claimed in
-//! it.
+//! Keeps the state of each gateway's journal on this core, with the buckets that the core has claimed in it.
 
 mod missing;
+mod reachability;
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -16,22 +16,22 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-use base::{Bucket, LogId};
+use base::{Bucket, LogId, time::Clock};
 use journal::{
     Parts, Source, Subscription,
     port::{IngestorStates, Intake, Queues},
 };
 
-use self::missing::DetachedLog;
-use super::{shared::Shared, unanswered::UnansweredCalls};
+use self::{missing::DetachedLog, reachability::Reachability};
+use super::shared::Shared;
 
 /// Memory for the events of one journal that are being processed, and for the Observations made of them, in KiB: 32
 /// MiB for all Ingestors together. If it is used up, further events wait in the journal. Each journal has a budget
 /// of its own, so that a slow one takes no room from the others.
 const BUDGET_KIB: usize = 32 * 1_024;
 
-/// Number of Ingestors that may keep a few events of this journal in memory beyond the memory budget, while their
-/// writes to the API server fail. With at most 128 KiB for each, these are 8 MiB.
+/// Number of queues that may keep a few events beyond the memory budget while their writes fail. With at most 128 KiB
+/// for each, these are 8 MiB.
 const MAX_UNBUDGETED_QUEUES: usize = 64;
 
 /// Time after which a journal counts as gone for good if its gateway has left and doesn't come back. Until then the
@@ -48,18 +48,15 @@ pub(super) struct Log {
     pub(super) states: Arc<dyn IngestorStates>,
     pub(super) intake: Arc<dyn Intake>,
     pub(super) memory_budget: Arc<Semaphore>,
+    /// See [`MAX_UNBUDGETED_QUEUES`].
     pub(super) unbudgeted_queues: Arc<Semaphore>,
     /// Cancelled when this core stops using the journal, or stops itself.
     pub(super) detached: CancellationToken,
-    /// Wakes the task that asks the journal for the events of buckets, when the buckets or this core's name change.
+    /// Wakes the task that claims buckets in the journal, when the owned buckets or this core's name change.
     pub(super) claims_changed: Notify,
     session: Mutex<Option<Session>>,
     claimed_buckets: RwLock<HashMap<Bucket, Arc<ClaimedBucket>>>,
-    unreachable: AtomicBool,
-    /// Since when the journal can't be reached; `None`: it can be reached.
-    lost: Mutex<Option<Instant>>,
-    unanswered: Mutex<UnansweredCalls>,
-    reached: AtomicBool,
+    reachability: Mutex<Reachability>,
     delays_claim: AtomicBool,
 }
 
@@ -68,7 +65,6 @@ pub(super) struct Log {
 pub(super) struct Session {
     pub(super) number: u64,
     pub(super) subscription: Arc<dyn Subscription>,
-    /// Cancelled when the subscription to the journal is over.
     pub(super) closed: CancellationToken,
 }
 
@@ -87,11 +83,9 @@ pub(super) struct ClaimedBucket {
 }
 
 /// Marks a call to a journal as unanswered, as long as this value exists.
-#[derive(Debug)]
-pub(super) struct PendingCall<'a>(&'a Log);
+struct PendingCall<'a>(&'a Log);
 
-/// Counts an Ingestor's queue as running, as long as this value exists. A bucket is released only when none of its
-/// queues runs.
+/// Counts a queue as running, as long as this value exists. A bucket is released only when none of its queues runs.
 #[derive(Debug)]
 pub(super) struct QueuePermit {
     shared: Arc<Shared>,
@@ -99,8 +93,10 @@ pub(super) struct QueuePermit {
 }
 
 impl Log {
+    /// Wraps the connection to a gateway's journal, in which no bucket is claimed yet. `stop` ends all work on it.
     pub(super) fn new(source: Arc<dyn Source>, stop: &CancellationToken) -> Self {
         let id = source.log();
+        // One connection serves three interfaces.
         let parts = Arc::new(Parts(source));
         Self {
             id,
@@ -113,10 +109,7 @@ impl Log {
             claims_changed: Notify::new(),
             session: Mutex::new(None),
             claimed_buckets: RwLock::default(),
-            unreachable: AtomicBool::new(false),
-            lost: Mutex::default(),
-            unanswered: Mutex::default(),
-            reached: AtomicBool::new(false),
+            reachability: Mutex::default(),
             delays_claim: AtomicBool::new(false),
         }
     }
@@ -131,19 +124,19 @@ impl Log {
 
     /// Returns whether the last call couldn't reach the journal.
     pub(super) fn is_unreachable(&self) -> bool {
-        self.unreachable.load(Ordering::Relaxed)
+        self.reachability.lock().unreachable_since.is_some()
     }
 
     /// Returns whether the journal has answered this core yet, so that its event counts are known.
     pub(super) fn has_answered(&self) -> bool {
-        self.reached.load(Ordering::Relaxed)
+        self.reachability.lock().has_answered
     }
 
-    /// Counts a call to the journal as unanswered until the returned value is dropped. Calls that wait long by
-    /// design, such as for new events, aren't counted.
-    pub(super) fn begin_call(&self, now: Instant) -> PendingCall<'_> {
-        self.unanswered.lock().call_began(now);
-        PendingCall(self)
+    /// Awaits a call to the journal, and counts it as unanswered meanwhile. Not for calls that wait long by design.
+    pub(super) async fn track<T>(&self, clock: &dyn Clock, call: impl Future<Output = T>) -> T {
+        self.reachability.lock().call_began(clock.instant());
+        let _pending = PendingCall(self);
+        call.await
     }
 
     /// Returns how long the journal has answered no call. Always zero for a journal inside this process: if its
@@ -152,26 +145,16 @@ impl Log {
         if self.queues.is_local() {
             return Duration::ZERO;
         }
-        self.unanswered.lock().duration(now)
+        self.reachability.lock().silent_for(now)
     }
 
-    /// Records that the journal has answered a call, and so can be reached.
     pub(super) fn mark_answered(&self, now: Instant) {
-        self.unanswered.lock().answered(now);
-        if self.is_unreachable() {
-            self.unreachable.store(false, Ordering::Relaxed);
-            *self.lost.lock() = None;
-        }
-        if !self.has_answered() {
-            self.reached.store(true, Ordering::Relaxed);
-        }
+        self.reachability.lock().answered(now);
     }
 
-    /// Records that a call could not reach the journal.
     pub(super) fn mark_unreachable(&self, now: Instant) {
-        let mut lost = self.lost.lock();
-        lost.get_or_insert(now);
-        self.unreachable.store(true, Ordering::Relaxed);
+        let mut reachability = self.reachability.lock();
+        reachability.unreachable_since.get_or_insert(now);
     }
 
     /// Delays the next claim of buckets for a moment, since the journal has refused one without a reason.
@@ -180,14 +163,11 @@ impl Log {
     }
 
     pub(super) fn take_claim_delay(&self) -> bool {
-        self.delays_claim.load(Ordering::Relaxed)
-            && self.delays_claim.swap(false, Ordering::Relaxed)
+        self.delays_claim.swap(false, Ordering::Relaxed)
     }
 
-    /// Returns this core's claim to process a bucket's events from the journal; `None`: it has none.
     pub(super) fn claimed(&self, bucket: Bucket) -> Option<Arc<ClaimedBucket>> {
-        let claimed_buckets = self.claimed_buckets.read();
-        claimed_buckets.get(&bucket).cloned()
+        self.claimed_buckets.read().get(&bucket).cloned()
     }
 
     pub(super) fn insert_claimed(&self, claimed: Arc<ClaimedBucket>) {
@@ -199,16 +179,14 @@ impl Log {
 
     /// Stops processing any events from this journal, since this core's connection to it has ended.
     pub(super) fn stop_all_buckets(&self) {
-        let mut claimed_buckets = self.claimed_buckets.write();
         // Claimed buckets hold a reference to the log, which would else keep itself alive.
-        for (_, claimed) in claimed_buckets.drain() {
+        for (_, claimed) in self.claimed_buckets.write().drain() {
             claimed.stop.cancel();
         }
     }
 
     pub(super) fn remove_claimed(&self, bucket: Bucket) -> Option<Arc<ClaimedBucket>> {
-        let mut claimed_buckets = self.claimed_buckets.write();
-        claimed_buckets.remove(&bucket)
+        self.claimed_buckets.write().remove(&bucket)
     }
 }
 
@@ -229,7 +207,7 @@ impl ClaimedBucket {
         }
     }
 
-    /// Returns whether this core processes no events of the bucket now: no Ingestor's queue runs.
+    /// Returns whether no queue of the bucket runs.
     pub(super) fn is_idle(&self) -> bool {
         self.running_queues.load(Ordering::SeqCst) == 0
     }
@@ -241,13 +219,12 @@ impl ClaimedBucket {
 
 impl Drop for PendingCall<'_> {
     fn drop(&mut self) {
-        self.0.unanswered.lock().call_ended();
+        self.0.reachability.lock().call_ended();
     }
 }
 
 impl QueuePermit {
-    /// Counts a task that is to process an Ingestor's events from one journal. Returns `None` if it must not start,
-    /// since this core is giving up the Ingestor's bucket or has lost it.
+    /// Counts a queue that is to start. Returns `None` if it must not, since this core gives the bucket up or lost it.
     pub(super) fn begin(shared: &Arc<Shared>, claimed: Arc<ClaimedBucket>) -> Option<Self> {
         // The queue is counted before the bucket is checked. So the task that drains the bucket sees this
         // queue, or this queue sees that the bucket drains.
@@ -276,72 +253,70 @@ impl Drop for QueuePermit {
 /// Journals of all gateways that are attached to this core.
 #[derive(Debug)]
 pub(super) struct Logs {
-    by_id: RwLock<BTreeMap<LogId, Arc<Log>>>,
+    known: RwLock<KnownLogs>,
     started_at: Instant,
-    /// Journals that this core doesn't use any more, since their gateways have left. They may come back.
-    left: Mutex<BTreeMap<LogId, DetachedLog>>,
+}
+
+/// No journal is in both maps.
+#[derive(Debug, Default)]
+struct KnownLogs {
+    attached: BTreeMap<LogId, Arc<Log>>,
+    /// Journals whose gateways have left. They may come back.
+    detached: BTreeMap<LogId, DetachedLog>,
 }
 
 impl Logs {
     pub(super) fn new(now: Instant) -> Self {
         Self {
-            by_id: RwLock::default(),
+            known: RwLock::default(),
             started_at: now,
-            left: Mutex::default(),
         }
     }
 
-    /// Returns the journals of all gateways. `None`: one of `needed`, the journals that matter to the caller, is
-    /// missing and may come back, as when its gateway restarts. After [`GONE_AFTER`] it counts as gone for good, counted
-    /// from when its gateway disappeared, or from this core's start if it was missing by then.
+    /// Returns the attached journals. `None`: one of `needed` is missing and may come back, as when its gateway
+    /// restarts. That ends [`GONE_AFTER`] after it was detached, or after this core's start if it never was attached.
     pub(super) fn all_unless_missing(
         &self,
         needed: &[LogId],
         now: Instant,
     ) -> Option<Vec<Arc<Log>>> {
-        // The locks are taken in the same order as in `detach`.
-        let by_id = self.by_id.read();
-        let left = self.left.lock();
-        let is_away = |log: &LogId| {
-            let left = left
-                .get(log)
-                .map_or(self.started_at, |left| left.detached_at);
-            !by_id.contains_key(log) && now.saturating_duration_since(left) < GONE_AFTER
+        let KnownLogs { attached, detached } = &*self.known.read();
+        let is_missing = |id: &LogId| {
+            let detached_at = detached.get(id).map(|log| log.detached_at);
+            let since = detached_at.unwrap_or(self.started_at);
+            !attached.contains_key(id) && now.saturating_duration_since(since) < GONE_AFTER
         };
-        let none = !needed.iter().any(is_away);
-        none.then(|| by_id.values().cloned().collect())
+        (!needed.iter().any(is_missing)).then(|| attached.values().cloned().collect())
     }
 
     pub(super) fn get(&self, log: LogId) -> Option<Arc<Log>> {
-        let by_id = self.by_id.read();
-        by_id.get(&log).cloned()
+        self.known.read().attached.get(&log).cloned()
     }
 
     pub(super) fn all(&self) -> Vec<Arc<Log>> {
-        let by_id = self.by_id.read();
-        by_id.values().cloned().collect()
+        self.known.read().attached.values().cloned().collect()
     }
 
-    /// Adds a gateway's journal to those that this core uses. Returns the one with the same id that it replaces.
-    pub(super) fn attach(&self, log: Arc<Log>) -> Option<Arc<Log>> {
-        let mut by_id = self.by_id.write();
-        by_id.insert(log.id, log)
+    pub(super) fn attach(&self, log: Arc<Log>) {
+        let mut known = self.known.write();
+        known.detached.remove(&log.id);
+        known.attached.insert(log.id, log);
     }
 
-    pub(super) fn detach(&self, log: LogId, now: Instant) -> Option<Arc<Log>> {
-        let mut by_id = self.by_id.write();
-        let taken = by_id.remove(&log)?;
-        let mut left = self.left.lock();
-        left.retain(|_, left| now.saturating_duration_since(left.detached_at) < GONE_AFTER);
-        left.insert(log, DetachedLog::from_log(&taken, now));
-        Some(taken)
+    /// Removes a journal from the attached ones, and remembers its last state until [`GONE_AFTER`].
+    pub(super) fn detach(&self, id: LogId, now: Instant) -> Option<Arc<Log>> {
+        let KnownLogs { attached, detached } = &mut *self.known.write();
+        let log = attached.remove(&id)?;
+        detached.retain(|_, log| now.saturating_duration_since(log.detached_at) < GONE_AFTER);
+        detached.insert(id, DetachedLog::from_log(&log, now));
+        Some(log)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use base::{Millis, testing::clock::ManualClock, time::Clock as _};
+    use base::{Millis, testing::clock::ManualClock};
 
     #[test]
     fn detached_log_is_awaited_for_an_hour() {
@@ -351,9 +326,7 @@ mod tests {
         assert!(!all(began));
         assert!(!all(began + GONE_AFTER - Duration::from_secs(1)));
         assert!(all(began + GONE_AFTER));
-        assert!(
-            logs.all_unless_missing(&[], began).is_some(),
-            "another is away"
-        );
+        let none_needed = logs.all_unless_missing(&[], began);
+        assert!(none_needed.is_some(), "another is away");
     }
 }

@@ -62,10 +62,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Registers the metrics about how this core processes events.
-    ///
-    /// # Errors
-    /// A metric with one of these names is registered already.
+    /// Registers the metrics. Fails if one with the same name is registered already.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let add = Registrar(registry);
         let calls = Opts::new("engine_api_calls_total", "Calls to the Kubernetes API.");
@@ -135,9 +132,7 @@ impl Metrics {
             )?,
         };
         // The series exist from the start, so that a rate can be taken from the first event on.
-        for end in ["observed", "filtered", "deduplicated", "dead_lettered"] {
-            metrics.items.with_label_values(&[end]);
-        }
+        metrics.ended(Items::default());
         for reason in HoldReason::ALL {
             metrics.holds.with_label_values(&[reason.as_str()]);
         }
@@ -147,24 +142,22 @@ impl Metrics {
         Ok(metrics)
     }
 
-    /// Counts the items of a finished event, which were to become Observations, by their results.
+    /// Counts the items of a finished event by their results.
     pub fn ended(&self, items: Items) {
-        let ends = [
+        for (end, count) in [
             ("observed", items.observed),
             ("filtered", items.filtered),
             ("deduplicated", items.deduplicated),
             ("dead_lettered", items.dead_lettered),
-        ];
-        for (end, count) in ends {
-            self.items
-                .with_label_values(&[end])
-                .inc_by(u64::from(count));
+        ] {
+            let counter = self.items.with_label_values(&[end]);
+            counter.inc_by(u64::from(count));
         }
     }
 
     /// Counts a call to the API by its outcome.
     pub fn called<T>(&self, verb: Verb, result: &Result<T, Failure>) {
-        let result = match result {
+        let outcome = match result {
             Ok(_) => "ok",
             Err(failure) => match failure.cause.code() {
                 Some(409) => "conflict",
@@ -174,9 +167,8 @@ impl Metrics {
                 None => "unanswered",
             },
         };
-        self.api_calls
-            .with_label_values(&[verb.as_str(), result])
-            .inc();
+        let labels = [verb.as_str(), outcome];
+        self.api_calls.with_label_values(&labels).inc();
     }
 
     /// Counts a failed write to the API server after which other writes have to wait, by the reason of the failure.

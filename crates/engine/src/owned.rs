@@ -27,22 +27,19 @@ use journal::{Claim, Fenced};
 
 use self::work::{BucketState, Buckets, ClaimState, Releasing};
 
-/// How long the release of a bucket waits for a journal that can't be reached. Events whose outcomes aren't stored
-/// there by then stay in the journal for the bucket's next owner.
+/// How long a release waits for a journal that can't be reached. Uncommitted events stay for the next owner.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Report of the code that processes events to the `coordination` crate, which decides who owns which bucket.
+/// Report of the engine to the `coordination` crate, which decides who owns which bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// This core has released a bucket: nothing of it is in flight, and the outcomes of all finished events
-    /// are stored.
+    /// Nothing of the bucket is in flight any more, and the outcomes of all finished events are stored.
     Released {
         bucket: Bucket,
         /// Epoch that the request to release the bucket named.
         epoch: Epoch,
     },
-    /// A journal, or the status of an object, names another core as the newer owner of the bucket. Writes of this
-    /// core for the bucket are refused there.
+    /// A journal or a status names another core as the bucket's newer owner, and refuses this core's writes.
     Fenced {
         bucket: Bucket,
         /// Fencing token of the newer owner. Even if it equals this core's token, the other core counts as newer.
@@ -50,8 +47,7 @@ pub enum Notice {
         /// Name of the core that owns the bucket now.
         holder: Holder,
     },
-    /// The load of each owned bucket: its events a second, smoothed, or the number of its Ingestors if that is
-    /// higher.
+    /// The load of each owned bucket: its events a second, smoothed, and at least the number of its Ingestors.
     Load(Vec<(Bucket, u32)>),
 }
 
@@ -73,51 +69,43 @@ pub(super) struct Owned {
     /// Journals with an open subscription, each with that subscription's number.
     sessions: BTreeMap<LogId, u64>,
     last_session: u64,
-    /// Number of times that this core has begun to work on a bucket, over all buckets.
     last_serial: u64,
     outbox: VecDeque<Notice>,
 }
 
-/// A period in which this core owns a bucket: its epoch and a serial number. If the core loses the
-/// bucket and gets it back with the same epoch, only the number is different.
+/// A period in which this core owns a bucket. If it loses the bucket and gets the same epoch back, `serial` differs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Tenure {
     pub(super) epoch: Epoch,
     serial: u64,
 }
 
-/// Steps of this core after a journal refused to give it a bucket's events, or to store their outcomes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct ClaimRejection {
     pub(super) actions: Vec<Action>,
     /// True if the journal has accepted another core as a newer owner of the bucket.
     pub(super) is_superseded: bool,
-    /// True if the journal refuses to give this core the bucket's events, although it knows no newer owner than
-    /// this core. The core asks again after a while.
+    /// True if the journal refuses although it knows no newer owner. The core asks again after a while.
     pub(super) is_unexplained: bool,
 }
 
 impl Owned {
-    /// Returns the name under which this core claims buckets.
     pub(super) const fn holder(&self) -> Option<&Holder> {
         self.holder.as_ref()
     }
 
-    /// Sets the name under which this core owns buckets; `None`: it may own none. In both cases, the core loses the
-    /// buckets and connections to journals that it had.
+    /// Sets the name under which this core owns buckets; `None`: it may own none. Drops all buckets and sessions.
     pub(super) fn set_holder(&mut self, holder: Option<Holder>) -> Vec<Action> {
         self.holder = holder;
         self.outbox.clear();
-        let state = std::mem::take(&mut *self.buckets);
         self.sessions.clear();
-        state
-            .into_iter()
+        let dropped = std::mem::take(&mut *self.buckets).into_iter();
+        dropped
             .flat_map(|(bucket, state)| state.stop_actions(bucket))
             .collect()
     }
 
-    /// Begins to process the events of a bucket. If this core does that already, only the epoch
-    /// rises. Nothing happens while the core has no name as an owner (`holder`), since it may own no buckets then.
+    /// Begins to work on a bucket, or raises its epoch if this core does so already. Does nothing without a holder.
     pub(super) fn own(&mut self, bucket: Bucket, epoch: Epoch) -> Vec<Action> {
         if self.holder.is_none() {
             return Vec::new();
@@ -128,8 +116,7 @@ impl Owned {
                 state.raise_epoch(epoch);
                 return actions;
             }
-            // The bucket is claimed anew, so that the log names its Ingestors anew: queues that
-            // have ended begin again.
+            // The bucket is claimed anew, so that the log names its Ingestors anew and ended queues begin again.
             actions = self.drop_bucket(bucket);
         }
         self.withdraw_released(bucket);
@@ -150,9 +137,12 @@ impl Owned {
         if state.releasing.is_some() {
             return Vec::new();
         }
-        state.releasing = Some(Releasing { epoch, since: now });
+        state.releasing = Some(Releasing {
+            epoch,
+            started_at: now,
+        });
         let active = state.claims.iter().filter(|(_, claim)| claim.is_active());
-        let mut actions: Vec<Action> = active.map(|(log, _)| Action::Drain(*log, bucket)).collect();
+        let mut actions: Vec<_> = active.map(|(log, _)| Action::Drain(*log, bucket)).collect();
         actions.extend(self.finish_release_if_idle(bucket));
         actions
     }
@@ -160,13 +150,10 @@ impl Owned {
     /// Abandons a bucket without waiting for writes under way.
     pub(super) fn drop_bucket(&mut self, bucket: Bucket) -> Vec<Action> {
         self.withdraw_released(bucket);
-        let state = self.buckets.remove(&bucket);
-        state
-            .map(|state| state.stop_actions(bucket).collect())
-            .unwrap_or_default()
+        let dropped = self.buckets.remove(&bucket);
+        dropped.map_or_else(Vec::new, |state| state.stop_actions(bucket).collect())
     }
 
-    /// Withdraws the report that this bucket is released, if it wasn't sent yet.
     fn withdraw_released(&mut self, withdrawn: Bucket) {
         self.outbox.retain(
             |notice| !matches!(notice, Notice::Released { bucket, .. } if *bucket == withdrawn),
@@ -191,10 +178,8 @@ impl Owned {
         let mut actions = Vec::new();
         let buckets: Vec<Bucket> = self.buckets.keys().copied().collect();
         for bucket in buckets {
-            let Some(state) = self.buckets.get_mut(&bucket) else {
-                continue;
-            };
-            if state.claims.remove(&log).is_some() {
+            let state = self.buckets.get_mut(&bucket);
+            if state.is_some_and(|state| state.claims.remove(&log).is_some()) {
                 actions.push(Action::Stop(log, bucket));
                 actions.extend(self.finish_release_if_idle(bucket));
             }
@@ -202,8 +187,8 @@ impl Owned {
         actions
     }
 
-    /// Returns the buckets whose events this core must still ask the journal for. The caller asks for all of them
-    /// in one call, and passes the answer to [`Owned::on_claims_answered`] before it calls this again.
+    /// Returns the claims that are still to be sent to a journal. The caller sends them in one call, and passes the
+    /// answer to [`Owned::on_claims_answered`] before it calls this again.
     pub(super) fn take_pending_claims(&mut self, log: LogId, session: u64) -> Vec<Claim> {
         if self.sessions.get(&log) != Some(&session) {
             return Vec::new();
@@ -215,15 +200,9 @@ impl Owned {
             let previous = match state.claims.get(&log) {
                 None => None,
                 Some(ClaimState::Accepted(accepted)) if *accepted < epoch => Some(*accepted),
-                Some(
-                    ClaimState::Accepted(_) | ClaimState::Pending { .. } | ClaimState::Refused,
-                ) => {
-                    continue;
-                }
+                Some(_) => continue,
             };
-            state
-                .claims
-                .insert(log, ClaimState::Pending { epoch, previous });
+            state.set_claim(log, Some(ClaimState::Pending { epoch, previous }));
             claims.push(Claim {
                 bucket: *bucket,
                 epoch: Some(epoch),
@@ -232,8 +211,8 @@ impl Owned {
         claims
     }
 
-    /// Processes a journal's answer after this core has asked for the events of buckets (`claims`). `refused` has
-    /// the buckets that it didn't get. `None`: the call failed, but the journal may have carried it out.
+    /// Processes a journal's answer to `claims`, of which it has `refused` some. `None`: the call failed, but the
+    /// journal may have carried it out.
     pub(super) fn on_claims_answered(
         &mut self,
         log: LogId,
@@ -244,11 +223,8 @@ impl Owned {
         if self.sessions.get(&log) != Some(&session) {
             return Vec::new();
         }
-        let refusals: BTreeMap<Bucket, &Fenced> = refused
-            .unwrap_or_default()
-            .iter()
-            .map(|fenced| (fenced.bucket, fenced))
-            .collect();
+        let refusals = refused.into_iter().flatten();
+        let refusals: BTreeMap<_, _> = refusals.map(|fenced| (fenced.bucket, fenced)).collect();
         let mut actions = Vec::new();
         for claim in claims {
             let bucket = claim.bucket;
@@ -260,12 +236,7 @@ impl Owned {
             if let Some(previous) = self.pending_claim(log, claim)
                 && let Some(state) = self.buckets.get_mut(&bucket)
             {
-                match previous {
-                    Some(previous) => {
-                        drop(state.claims.insert(log, ClaimState::Accepted(previous)))
-                    }
-                    None => drop(state.claims.remove(&log)),
-                }
+                state.set_claim(log, previous.map(ClaimState::Accepted));
                 actions.extend(self.on_fenced(log, fenced).actions);
             }
         }
@@ -287,19 +258,15 @@ impl Owned {
         }
     }
 
-    fn on_claim_not_refused(
-        &mut self,
-        log: LogId,
-        claim: &Claim,
-        is_confirmed: bool,
-    ) -> Option<Action> {
+    /// Records a claim that the journal has `granted`, or else whose call failed. Returns the step that follows.
+    fn on_claim_not_refused(&mut self, log: LogId, claim: &Claim, granted: bool) -> Option<Action> {
         let bucket = claim.bucket;
         let Some(previous) = self.pending_claim(log, claim) else {
             // The bucket was dropped meanwhile. If it is owned again by now, it is claimed again.
             return Some(Action::Stop(log, bucket));
         };
         let state = self.buckets.get_mut(&bucket)?;
-        let epoch = if is_confirmed { claim.epoch } else { previous };
+        let epoch = if granted { claim.epoch } else { previous };
         let is_wanted = state.releasing.is_none() || previous.is_some();
         let Some(epoch) = epoch.filter(|_| is_wanted) else {
             state.claims.remove(&log);
@@ -309,8 +276,7 @@ impl Owned {
         previous.is_none().then_some(Action::Begin(log, bucket))
     }
 
-    /// Processes a journal's refusal of a claim or a commit. `fenced` names the owner that the journal has accepted
-    /// for the bucket.
+    /// Processes a journal's refusal of a claim or a commit. `fenced` names the owner that it has accepted instead.
     pub(super) fn on_fenced(&mut self, log: LogId, fenced: &Fenced) -> ClaimRejection {
         let bucket = fenced.bucket;
         let is_superseded = self.note_stored_owner(bucket, fenced.epoch, &fenced.holder);
@@ -327,13 +293,9 @@ impl Owned {
             // the claim is made again.
             Some(ClaimState::Pending { previous: None, .. }) if state.releasing.is_none() => claim,
             // The log doesn't serve the bucket, whatever the reason; it is claimed again.
-            Some(ClaimState::Accepted(_) | ClaimState::Refused | ClaimState::Pending { .. })
-            | None => None,
+            Some(_) | None => None,
         };
-        match next_claim {
-            Some(next_claim) => drop(state.claims.insert(log, next_claim)),
-            None => drop(state.claims.remove(&log)),
-        }
+        state.set_claim(log, next_claim);
         let mut actions = Vec::new();
         if was_active {
             actions.push(Action::Stop(log, bucket));
@@ -348,8 +310,7 @@ impl Owned {
         }
     }
 
-    /// Compares this core with the owner of a bucket that a journal or a status names. Returns whether that owner
-    /// is newer than this core. If so, it is reported to the `coordination` crate, but only once.
+    /// Returns whether the owner that a journal or a status names supersedes this core. If so, reports it once.
     pub(super) fn note_stored_owner(
         &mut self,
         bucket: Bucket,
@@ -359,9 +320,8 @@ impl Owned {
         if !self.is_superseded_by(bucket, epoch, holder) {
             return false;
         }
-        if let Some(state) = self.buckets.get_mut(&bucket)
-            && state.should_report_rival(epoch, holder)
-        {
+        let state = self.buckets.get_mut(&bucket);
+        if state.is_some_and(|state| state.should_report_rival(epoch, holder)) {
             let holder = holder.clone();
             self.outbox.push_back(Notice::Fenced {
                 bucket,
@@ -372,8 +332,7 @@ impl Owned {
         true
     }
 
-    /// Returns whether an owner of a bucket supersedes this core: with a higher epoch, or with the same one and
-    /// another name.
+    /// Returns whether an owner of a bucket has a higher epoch than this core, or the same one and another name.
     fn is_superseded_by(&self, bucket: Bucket, epoch: Epoch, holder: &Holder) -> bool {
         self.buckets.get(&bucket).is_some_and(|state| {
             let is_other_core = self.holder.as_ref() != Some(holder);
@@ -396,26 +355,25 @@ impl Owned {
         actions
     }
 
-    /// Returns whether this core is releasing any bucket.
     pub(super) fn is_releasing(&self) -> bool {
         self.buckets.values().any(|state| state.releasing.is_some())
     }
 
-    /// Releases buckets that have waited for [`RELEASE_TIMEOUT`] until unreachable journals store what became of events.
-    /// Returns the steps to take, and for each such journal how many buckets no longer wait for it.
+    /// Ends the wait for unreachable journals in releases that are older than [`RELEASE_TIMEOUT`]. Returns the steps to
+    /// take, and for each such journal how many buckets no longer wait for it.
     pub(super) fn expire_releases(
         &mut self,
         now: Instant,
         is_unreachable: impl Fn(LogId) -> bool,
     ) -> (Vec<Action>, BTreeMap<LogId, usize>) {
         let (mut actions, mut given_up) = (Vec::new(), BTreeMap::new());
+        let is_overdue = |releasing: Releasing| {
+            now.saturating_duration_since(releasing.started_at) >= RELEASE_TIMEOUT
+        };
         let overdue: Vec<(LogId, Bucket)> = self
             .buckets
             .iter()
-            .filter(|(_, state)| {
-                let since = state.releasing.map(|releasing| releasing.since);
-                since.is_some_and(|since| now.saturating_duration_since(since) >= RELEASE_TIMEOUT)
-            })
+            .filter(|(_, state)| state.releasing.is_some_and(is_overdue))
             .flat_map(|(bucket, state)| state.claims.keys().map(|log| (*log, *bucket)))
             .filter(|(log, _)| is_unreachable(*log))
             .collect();
@@ -448,8 +406,7 @@ impl Owned {
         self.buckets.get(&bucket).and_then(BucketState::write_epoch)
     }
 
-    /// Returns the current period of ownership of each bucket for which writes may begin. The map is reused until a
-    /// bucket may have changed.
+    /// Returns the tenure of each bucket for which writes may begin. The map is reused until a bucket may have changed.
     pub(super) fn tenures(&mut self) -> Arc<BTreeMap<Bucket, Tenure>> {
         self.buckets.tenures()
     }
@@ -461,7 +418,6 @@ impl Owned {
         self.outbox.push_back(Notice::Load(loads));
     }
 
-    /// Takes the next report to the `coordination` crate from the queue, such as that a bucket was released.
     pub(super) fn pop_notice(&mut self) -> Option<Notice> {
         self.outbox.pop_front()
     }

@@ -1,21 +1,21 @@
-//! Carries out the steps that [`owned`](super::owned) returns, such as to start or stop the work on a bucket
-//! (shard).
+//! Carries out the steps that [`owned`](super::owned) returns, such as to start or stop the work on a bucket.
 //!
 //! One lock orders all calls about buckets. It is never held across an await, and the work on a
 //! single record doesn't need it.
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     time::Duration,
 };
 
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use api::ingestor::{Missing, missing};
 use base::{Bucket, Epoch, Holder, LogId};
-use journal::{Claim, Fenced, SubscriptionError};
+use journal::{Claim, Fenced, Subscription, SubscriptionError};
 
 use super::{
     log::{ClaimedBucket, Log, Session},
@@ -89,7 +89,7 @@ impl Shared {
         }
     }
 
-    fn wake_logs(&self) {
+    pub(super) fn wake_logs(&self) {
         for log in self.logs.all() {
             log.claims_changed.notify_one();
         }
@@ -107,25 +107,8 @@ impl Shared {
         self.wake_logs();
     }
 
-    pub(super) fn own(&self, buckets: &[(Bucket, Epoch)]) {
-        self.update_each(buckets, |owned, (bucket, epoch)| owned.own(bucket, epoch));
-        self.wake_logs();
-    }
-
-    pub(super) fn release(&self, buckets: &[(Bucket, Epoch)]) {
-        let now = self.clock.instant();
-        self.update_each(buckets, |owned, (bucket, epoch)| {
-            owned.release(bucket, epoch, now)
-        });
-        self.release_started.notify_one();
-    }
-
-    pub(super) fn drop_buckets(&self, buckets: &[Bucket]) {
-        self.update_each(buckets, Owned::drop_bucket);
-    }
-
     /// Changes the state of each bucket, and then carries out the steps for all of them.
-    fn update_each<T: Copy>(
+    pub(super) fn update_each<T: Copy>(
         &self,
         buckets: &[T],
         mut change: impl FnMut(&mut Owned, T) -> Vec<Action>,
@@ -143,19 +126,23 @@ impl Shared {
         self.owned.lock().holder().cloned()
     }
 
-    /// Records that this core has subscribed to a journal's events. Returns `None` if the subscription must not be
-    /// used: the journal is gone, or the core has lost the name `holder`, under which it owned buckets.
+    /// Records a subscription that was opened as `holder`. Returns `None` if it must not be used: the journal is
+    /// detached, or the core has another name by now.
     pub(super) fn open_session(
         &self,
         log: &Log,
         holder: &Holder,
-        open: impl FnOnce(u64) -> Session,
+        subscription: Arc<dyn Subscription>,
     ) -> Option<Session> {
         let mut owned = self.owned.lock();
         if owned.holder() != Some(holder) || log.detached.is_cancelled() {
             return None;
         }
-        let session = open(owned.open_session(log.id));
+        let session = Session {
+            number: owned.open_session(log.id),
+            subscription,
+            closed: CancellationToken::new(),
+        };
         log.set_session(Some(session.clone()));
         Some(session)
     }
@@ -178,12 +165,6 @@ impl Shared {
         self.update_owned(|owned| owned.close_session(log.id, session.number));
         log.set_session(None);
         log.stop_all_buckets();
-    }
-
-    pub(super) fn take_pending_claims(&self, log: &Log, session: &Session) -> Vec<Claim> {
-        self.owned
-            .lock()
-            .take_pending_claims(log.id, session.number)
     }
 
     pub(super) fn on_claims_answered(
@@ -222,12 +203,6 @@ impl Shared {
         log.claims_changed.notify_one();
     }
 
-    /// Returns whether the owner that an Ingestor's status names is newer than this core's ownership of the bucket,
-    /// by its epoch. If so, that owner is reported to the `coordination` crate, but only once.
-    pub(super) fn note_stored_owner(&self, bucket: Bucket, epoch: Epoch, holder: &Holder) -> bool {
-        self.with_owned(|owned| owned.note_stored_owner(bucket, epoch, holder))
-    }
-
     /// Records that this core's work on a bucket in one journal has ended, so that the bucket can be released.
     pub(super) fn on_queues_ended(&self, claimed: &Arc<ClaimedBucket>) {
         let (log, bucket) = (claimed.log.id, claimed.bucket);
@@ -242,8 +217,7 @@ impl Shared {
         });
     }
 
-    /// Releases buckets that have waited long enough for journals that don't answer. Returns whether any bucket is
-    /// still being released.
+    /// Ends releases that have waited long enough for silent journals. Returns whether any release is still under way.
     pub(super) fn expire_releases(&self) -> bool {
         let now = self.clock.instant();
         let is_silent = |log: &Log| log.silent_for(now) >= UNRESPONSIVE_AFTER;
@@ -283,7 +257,12 @@ impl Shared {
                 Some(self.retry_delay())
             }
             SubscriptionError::Closing => {
-                self.on_log_closed(log);
+                // A journal in this process closes only when the process ends. A gateway's is subscribed to again.
+                if log.queues.is_local() {
+                    self.stop.cancel();
+                } else if let Some(session) = log.session() {
+                    session.closed.cancel();
+                }
                 None
             }
             SubscriptionError::Fenced(fenced) => {
@@ -298,16 +277,6 @@ impl Shared {
         Duration::from_secs(1).mul_f64(0.5 + self.jitter() / 2.0)
     }
 
-    /// Handles the end of the connection to a journal. For a journal in this process, it means that the process
-    /// ends, so this core stops. A gateway's journal is connected again, or given up if the gateway is gone.
-    pub(super) fn on_log_closed(&self, log: &Log) {
-        if log.queues.is_local() {
-            self.stop.cancel();
-        } else if let Some(session) = log.session() {
-            session.closed.cancel();
-        }
-    }
-
     // === what is known ===
 
     /// Returns the epoch for writes of the bucket's Ingestors; `None`: no write may begin.
@@ -315,10 +284,9 @@ impl Shared {
         self.owned.lock().epoch(bucket)
     }
 
-    /// Returns the name of this core, and the buckets for which it may write.
-    pub(super) fn tenures(&self) -> (Option<Holder>, Arc<BTreeMap<Bucket, Tenure>>) {
-        let mut owned = self.owned.lock();
-        (owned.holder().cloned(), owned.tenures())
+    /// Returns the buckets for which this core may write.
+    pub(super) fn tenures(&self) -> Arc<BTreeMap<Bucket, Tenure>> {
+        self.owned.lock().tenures()
     }
 
     /// Waits until the first list of Ingestors is complete. Returns false if this core stops before that.
@@ -333,22 +301,11 @@ impl Shared {
         true
     }
 
-    /// Returns the gateways that can't be reached although they have unfinished events, as the Ingestors' statuses
-    /// say.
+    /// Returns the gateways that can't be reached although they have unfinished events, according to the statuses.
     pub(super) fn missing_gateways(&self) -> Vec<Missing> {
-        let all = self.ingestors.all();
-        missing(
-            all.iter()
-                .filter_map(|(_, ingestor)| ingestor.status.as_ref()),
-        )
-    }
-
-    /// Counts finished events of a bucket, from which its load is measured.
-    pub(super) fn count_finished(&self, bucket: Bucket, events: usize) {
-        if let Some(count) = self.finished_by_bucket.get(usize::from(bucket.0)) {
-            let events = u64::try_from(events).unwrap_or(u64::MAX);
-            count.fetch_add(events, Ordering::Relaxed);
-        }
+        let ingestors = self.ingestors.all();
+        let statuses = ingestors.iter().map(|(_, ingestor)| &ingestor.status);
+        missing(statuses.flatten())
     }
 }
 

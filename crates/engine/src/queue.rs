@@ -1,4 +1,5 @@
-//! Keeps the events of one Ingestor that are being processed. It does no I/O.
+//! Keeps the events of one Ingestor that are being processed. It does no I/O. An item is an event, or
+//! one part of an event that was split.
 //!
 //! ```text
 //!  record ──admit──▶ items, in one lane per Observation name ──take──▶ batch ──▶ API
@@ -36,7 +37,7 @@ pub struct Home {
     pub uid: Box<str>,
 }
 
-/// An Observation to write to the API server, made of an event or of one part (item) of a split event.
+/// An item to write to an Observation.
 #[derive(Clone, Debug)]
 pub struct Work {
     pub id: ItemId,
@@ -50,31 +51,36 @@ pub struct Work {
     pub item: Arc<Item>,
 }
 
-/// Events, or parts of split events, that become the same Observation, in order. They are written together.
+impl Work {
+    pub(crate) fn is_aggregate(&self) -> bool {
+        matches!(self.item.dedup, DedupKind::Aggregate { .. })
+    }
+}
+
+/// Items for the same Observation, in order. They are written together.
 #[derive(Clone, Debug)]
 pub struct Batch {
     /// Name of the Observation to write.
     pub name: Arc<str>,
-    /// At least one event or part of an event. All have the same deduplication strategy and the same namespace.
+    /// At least one. All have the same deduplication strategy and the same namespace.
     pub items: Vec<Work>,
 }
 
-/// Outcome of an event, or of one part (item) of a split event, when its Observation was to be written.
+/// Outcome of an item's write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ItemEnd {
     /// A new Observation was created for the event.
     Observed,
     /// The event is a duplicate, or was added to the count of an Observation that existed already.
     Deduplicated,
-    /// The event, or this part of a split event, became a dead letter, since retries can't help.
+    /// The item became a dead letter, since retries can't help.
     Dead(Letter),
 }
 
 /// Order in which Observations are written: position of the oldest event, index of its part if it was split, name.
 type WriteOrder = (Position, u32, Arc<str>);
 
-/// Events of one Ingestor that are being processed, with the Observations that they become: one for each event, or
-/// several if it is split. The callers limit how many events there are.
+/// Events of one Ingestor that are being processed, with their items. The callers limit how many there are.
 #[derive(Debug, Default)]
 pub struct Window {
     records: BTreeMap<Position, OpenRecord>,
@@ -91,7 +97,7 @@ pub struct Window {
     in_flight: usize,
 }
 
-/// Events, or parts (items) of split events, that wait to be written as the same Observation, in order.
+/// Items that wait to be written to the same Observation, in order.
 #[derive(Debug, Default)]
 struct Lane {
     waiting: VecDeque<Work>,
@@ -100,9 +106,8 @@ struct Lane {
     one_by_one: bool,
     /// True if the next write waits only so that it can include more events. It may then begin early.
     is_gathering: bool,
-    /// Position of an event that the API server refused, so that it became a dead letter. Later events for the same
-    /// Observation wait until the journal has stored this. The Observation names only the last event that it
-    /// counts, so it would otherwise seem to count the refused one, too.
+    /// Position of an event that the API server refused. Later items wait until the journal has stored its dead letter.
+    /// The Observation names only the last event that it counts, so it would seem to count that one, too.
     blocked_by: Option<Position>,
 }
 
@@ -112,14 +117,13 @@ enum LaneState {
     Ready,
     InFlight,
     Delayed(Instant),
-    /// The events wait until the journal has stored an earlier one as a dead letter: see [`Lane::blocked_by`].
+    /// See [`Lane::blocked_by`].
     Blocked,
 }
 
 impl Window {
-    /// Adds an event and its results (`verdicts`), which take about `bytes` in memory. Ignores an event that was
-    /// added before. Also leaves an event in the journal for now if earlier ones for the same Observation were left
-    /// there after failed writes, since it must not overtake them.
+    /// Adds an event and its `verdicts`, which take about `bytes` in memory. Ignores one that was added before, or that
+    /// would overtake skipped events for the same Observation.
     pub fn admit(
         &mut self,
         record: &Record,
@@ -163,8 +167,7 @@ impl Window {
         }
     }
 
-    /// Adds an event that two gateways have accepted, if the other copy is finished already. Its `items` (the parts
-    /// into which it was split) count as duplicates, and nothing is written.
+    /// Adds an event whose copy in another gateway is finished already. Its `items` count as duplicates.
     pub fn admit_twin(&mut self, record: &Record, items: usize) {
         let position = record.id.position;
         if self.records.contains_key(&position) {
@@ -176,8 +179,7 @@ impl Window {
         self.finish_record(position);
     }
 
-    /// Stores the idempotency key of the event's request, until the journal has the event's outcome. Another
-    /// gateway may have accepted the same request, and the key shows that its event is a duplicate.
+    /// Keeps the identity of an event's request until its commit, to recognise a copy in another gateway.
     pub fn keep_delivery(&mut self, position: Position, delivery: Delivery) {
         if let Some(pending) = self.records.get_mut(&position) {
             pending.delivery = Some(delivery);
@@ -192,27 +194,21 @@ impl Window {
 
     fn enqueue(&mut self, work: Work) {
         let name: Arc<str> = Arc::from(work.item.name.as_str());
-        let order = (work.id.record.position, work.id.index);
         let lane = self.lanes.entry(Arc::clone(&name)).or_default();
         if lane.waiting.is_empty() && lane.state == LaneState::Ready {
-            self.ready.insert((order.0, order.1, name));
+            let id = work.id;
+            self.ready.insert((id.record.position, id.index, name));
         }
         lane.waiting.push_back(work);
     }
 
-    /// Takes up to `max_items` waiting events that become the same Observation, to write them together. Chooses the
-    /// Observation with the lowest `rank`, and among equal ones the one that waits longest.
-    pub fn take(
-        &mut self,
-        now: Instant,
-        max_items: usize,
-        rank: impl Fn(&str) -> u32,
-    ) -> Option<Batch> {
+    /// Takes up to `max` waiting items of one Observation: the one with the lowest `rank` that has waited longest.
+    pub fn take(&mut self, now: Instant, max: usize, rank: impl Fn(&str) -> u32) -> Option<Batch> {
         self.wake_due(now);
         // With everything at rank 0, the usual case, the first is the one.
         let mut best: Option<(u32, &WriteOrder)> = None;
-        for order in &self.ready {
-            let rank = rank(&order.2);
+        for order @ (_, _, name) in &self.ready {
+            let rank = rank(name);
             if best.is_none_or(|(lowest, _)| rank < lowest) {
                 best = Some((rank, order));
             }
@@ -220,29 +216,19 @@ impl Window {
                 break;
             }
         }
-        let order = best?.1.clone();
-        self.ready.remove(&order);
-        let name = order.2;
+        let order = best.map(|(_, order)| order.clone())?;
+        let (_, _, name) = self.ready.take(&order)?;
         let lane = self.lanes.get_mut(&name)?;
-        let max_items = if lane.one_by_one { 1 } else { max_items.max(1) };
+        let max = if lane.one_by_one { 1 } else { max.max(1) };
         let first = lane.waiting.front()?;
-        let kind = mem::discriminant(&first.item.dedup);
-        let home = Arc::clone(&first.home);
-        let is_same_kind = |work: &&Work| {
-            let is_same_home = Arc::ptr_eq(&work.home, &home) || work.home == home;
-            is_same_home && mem::discriminant(&work.item.dedup) == kind
+        let can_join = |work: &&Work| {
+            let position = work.id.record.position;
+            work.home == first.home
+                && mem::discriminant(&work.item.dedup) == mem::discriminant(&first.item.dedup)
+                && lane.blocked_by.is_none_or(|blocker| position <= blocker)
         };
-        let blocked_by = lane.blocked_by;
-        let pending = |work: &&Work| blocked_by.is_none_or(|at| work.id.record.position <= at);
-        let items: Vec<Work> = lane
-            .waiting
-            .iter()
-            .take(max_items)
-            .take_while(pending)
-            .take_while(is_same_kind)
-            .cloned()
-            .collect();
-        lane.waiting.drain(..items.len());
+        let count = lane.waiting.iter().take(max).take_while(can_join).count();
+        let items = lane.waiting.drain(..count).collect();
         lane.state = LaneState::InFlight;
         self.in_flight += 1;
         Some(Batch { name, items })
@@ -251,15 +237,14 @@ impl Window {
     fn wake_due(&mut self, now: Instant) {
         while let Some((until, _)) = self.delayed.first()
             && *until <= now
+            && let Some((_, name)) = self.delayed.pop_first()
         {
-            if let Some((_, name)) = self.delayed.pop_first() {
-                self.set_ready(&name);
-            }
+            self.set_ready(&name);
         }
     }
 
-    /// Records the results of one write, in the order of the events in `batch`. If `ends` has fewer results than
-    /// there are events, the others are tried again first. This Observation isn't written again before `until`.
+    /// Records the results of a write, in the order of the items. Those without a result are tried again first. The
+    /// Observation isn't written again before `until`.
     pub fn finished(&mut self, batch: Batch, ends: Vec<ItemEnd>, until: Option<Instant>) {
         self.in_flight = self.in_flight.saturating_sub(1);
         let Batch { name, mut items } = batch;
@@ -267,8 +252,7 @@ impl Window {
         let unfinished = items.split_off(ends.len().min(items.len()));
         for (work, end) in items.into_iter().zip(ends) {
             let position = work.id.record.position;
-            let is_aggregate = matches!(work.item.dedup, DedupKind::Aggregate { .. });
-            if is_aggregate && matches!(end, ItemEnd::Dead(_)) {
+            if work.is_aggregate() && matches!(end, ItemEnd::Dead(_)) {
                 blocked_by = Some(position);
             }
             self.finish_item(position, &name, end);
@@ -306,8 +290,7 @@ impl Window {
         }
     }
 
-    /// Ends the wait of Observations whose next write is only delayed to include more events. `is_enough` gets the
-    /// number of events that an Observation has so far, and returns whether to write it now.
+    /// Ends the wait of Observations that only gather more items, if `is_enough` accepts the number that they have.
     pub fn wake_gathered(&mut self, is_enough: impl Fn(usize) -> bool) {
         let ready = |name: &str| {
             let lane = self.lanes.get(name);
@@ -334,9 +317,7 @@ impl Window {
         };
         let first = lane.waiting.front().map(|work| work.id);
         lane.state = match (first, lane.blocked_by) {
-            (Some(first), Some(blocked_by)) if first.record.position > blocked_by => {
-                LaneState::Blocked
-            }
+            (Some(first), Some(blocker)) if first.record.position > blocker => LaneState::Blocked,
             // An empty lane stays while later records have to wait for it.
             (None, Some(_)) => LaneState::Blocked,
             (Some(_) | None, _) => LaneState::Ready,
@@ -394,20 +375,15 @@ impl Window {
         if dead_lettered.is_empty() {
             return;
         }
-        let is_unblocked = |lane: &Lane| {
-            lane.blocked_by
-                .is_some_and(|at| dead_lettered.contains(&at))
-        };
-        let lanes = self.lanes.iter().filter(|(_, lane)| is_unblocked(lane));
-        let names: Vec<_> = lanes.map(|(name, _)| Arc::clone(name)).collect();
-        for name in names {
-            let Some(lane) = self.lanes.get_mut(&name) else {
-                continue;
-            };
-            lane.blocked_by = None;
-            if lane.state == LaneState::Blocked {
-                self.set_ready(&name);
+        let mut unblocked = Vec::new();
+        for (name, lane) in &mut self.lanes {
+            let blocker = lane.blocked_by.take_if(|at| dead_lettered.contains(at));
+            if blocker.is_some() && lane.state == LaneState::Blocked {
+                unblocked.push(Arc::clone(name));
             }
+        }
+        for name in unblocked {
+            self.set_ready(&name);
         }
     }
 
@@ -430,7 +406,6 @@ impl Window {
         !self.ready.is_empty()
     }
 
-    /// Returns how many writes of Observations to the API server are under way.
     #[must_use]
     pub const fn in_flight(&self) -> usize {
         self.in_flight
@@ -449,7 +424,6 @@ impl Window {
         self.records.get(&position).map(|pending| pending.spec)
     }
 
-    /// Returns the number of events that are being processed.
     #[must_use]
     pub fn len(&self) -> usize {
         self.records.len()
@@ -460,7 +434,7 @@ impl Window {
         self.records.is_empty()
     }
 
-    /// Returns how many events are to be written as Observations; a split event counts once for each such part.
+    /// Returns how many items of these events are to be written.
     #[must_use]
     pub const fn items(&self) -> usize {
         self.items
@@ -491,4 +465,4 @@ impl Window {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

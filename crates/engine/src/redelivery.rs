@@ -14,8 +14,7 @@ use base::{KeyHash, LogId, Millis, Origin, PayloadDigest, Record};
 #[doc(hidden)]
 pub use FinishedRequests as Twins;
 
-/// Maximum number of finished requests that are remembered, to recognise copies that other gateways have accepted.
-/// They take some 7 MiB for all Ingestors together. The oldest is forgotten first.
+/// Maximum number of remembered requests, of all Ingestors together: some 7 MiB. The oldest is forgotten first.
 const CAPACITY: usize = 65_536;
 
 /// Identity of the request that an event in a journal came with. Two gateways may each have accepted a copy of it.
@@ -36,8 +35,8 @@ struct Acceptance {
 }
 
 impl Delivery {
-    /// Returns the idempotency key of an event's request, by which a copy in another gateway is recognised, and
-    /// when the event was accepted. `None` if the event has no such key, or is a replay of a dead letter.
+    /// Returns the identity of an event's request; `None` if it has no idempotency key, or is a replay of a dead
+    /// letter.
     #[must_use]
     pub fn of(record: &Record) -> Option<Self> {
         let event = &record.event;
@@ -66,14 +65,10 @@ pub struct FinishedRequests {
 impl FinishedRequests {
     /// Remembers the request of a finished event, to recognise the same request in another gateway's journal.
     pub fn note(&mut self, delivery: &Delivery) {
-        if self
-            .by_key
-            .insert(delivery.key, delivery.acceptance)
-            .is_some()
-        {
-            return;
+        let replaced = self.by_key.insert(delivery.key, delivery.acceptance);
+        if replaced.is_none() {
+            self.order.push_back(delivery.key);
         }
-        self.order.push_back(delivery.key);
         if self.order.len() > CAPACITY
             && let Some(oldest) = self.order.pop_front()
         {
@@ -85,16 +80,12 @@ impl FinishedRequests {
     /// never the same request: its gateway recognises repeated requests itself.
     #[must_use]
     pub fn has_twin_of(&self, delivery: &Delivery) -> bool {
-        let Delivery {
-            key,
-            window,
-            acceptance,
-        } = delivery;
-        self.by_key.get(key).is_some_and(|twin| {
+        let acceptance = &delivery.acceptance;
+        self.by_key.get(&delivery.key).is_some_and(|twin| {
             let millis_apart = twin.accepted_at.0.abs_diff(acceptance.accepted_at.0);
             twin.log != acceptance.log
                 && twin.payload == acceptance.payload
-                && u128::from(millis_apart) < window.as_millis()
+                && u128::from(millis_apart) < delivery.window.as_millis()
         })
     }
 }
@@ -124,21 +115,16 @@ mod tests {
         let mut twins = FinishedRequests::default();
         assert!(!twins.has_twin_of(&delivery(2, 1, 1, 0)));
         twins.note(&delivery(1, 1, 1, 0));
-        assert!(twins.has_twin_of(&delivery(2, 1, 1, 59_999)));
-        assert!(
-            twins.has_twin_of(&delivery(3, 1, 1, -59_999)),
-            "a journal that was away"
-        );
-        assert!(
-            !twins.has_twin_of(&delivery(1, 1, 1, 0)),
-            "the record itself, read again"
-        );
-        assert!(!twins.has_twin_of(&delivery(2, 2, 1, 0)), "another key");
-        assert!(!twins.has_twin_of(&delivery(2, 1, 2, 0)), "another payload");
-        assert!(
-            !twins.has_twin_of(&delivery(2, 1, 1, 60_000)),
-            "after the window"
-        );
+        for (case, copy, is_twin) in [
+            ("another journal", delivery(2, 1, 1, 59_999), true),
+            ("a journal that was away", delivery(3, 1, 1, -59_999), true),
+            ("the record itself, read again", delivery(1, 1, 1, 0), false),
+            ("another key", delivery(2, 2, 1, 0), false),
+            ("another payload", delivery(2, 1, 2, 0), false),
+            ("after the window", delivery(2, 1, 1, 60_000), false),
+        ] {
+            assert_eq!(twins.has_twin_of(&copy), is_twin, "{case}");
+        }
     }
 
     #[test]
@@ -154,9 +140,6 @@ mod tests {
         twins.note(&delivery(1, most, 1, 0));
         assert!(!twins.has_twin_of(&delivery(2, 0, 1, 0)));
         assert!(twins.has_twin_of(&delivery(2, 1, 1, 0)));
-        assert_eq!(
-            (twins.by_key.len(), twins.order.len()),
-            (CAPACITY, CAPACITY)
-        );
+        assert_eq!([twins.by_key.len(), twins.order.len()], [CAPACITY; 2]);
     }
 }

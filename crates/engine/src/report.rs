@@ -47,12 +47,10 @@ use pacing::hold::backoff;
 
 /// Shortest time between two checks of the Ingestors' statuses: changes that come together become one write.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
-/// Added to the message about failed writes in an Ingestor's status, if so many events wait for these writes that
-/// the core reads no more. The Ingestor's other Observations then have to wait, too.
+/// Added to the message about held writes, if so many events wait behind them that the queue reads no more.
 const CROWDED_SUFFIX: &str = "; because of them, all further events of the Ingestor wait";
 
-/// About the longest time between two checks of the Ingestors' statuses. They are checked even without a notice,
-/// since nothing announces new event counts and failed writes of Observations.
+/// About the longest time between two checks: nothing announces new event counts and failed writes.
 const CHECK_AT_LEAST_EVERY: Duration = Duration::from_secs(1);
 /// Shortest time between two writes of one Ingestor's status that only update counters or refused requests.
 const COUNTERS_EVERY: Duration = Duration::from_secs(5);
@@ -62,16 +60,14 @@ const REFUSALS_DIVISOR: usize = 4;
 /// Longest wait before a failed status write is tried again, unless this kind of failure has another limit.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
-/// History of the status writes for one Ingestor.
 #[derive(Debug, Default)]
 struct WriteHistory {
-    /// When the Ingestor's status was last written, or the last attempt was made to write it.
+    /// When a write was last attempted, whatever came of it.
     attempted_at: Option<Instant>,
     next_counters_at: Option<Instant>,
     next_attempt_at: Option<Instant>,
     failures: u32,
-    /// Longest wait between two tries to write the status, which depends on why the last one failed. If the next
-    /// one fails for a reason with another limit, the waits begin again with the shortest.
+    /// Limit of the backoff, which depends on why the last write failed. If it changes, the backoff begins anew.
     max_backoff: Duration,
 }
 
@@ -97,29 +93,25 @@ struct Reporter {
     queue: WriteQueue,
     epoch_warnings: ExhaustedEpochs,
     events: Events,
-    /// Ingestors whose status no core can write any more, since it names an owner with an epoch (number of the
-    /// ownership) that no core can exceed. [`ExhaustedEpochs`] reports them.
+    /// Ingestors whose status names an epoch that no core can exceed. `epoch_warnings` reports them.
     exhausted_uids: BTreeSet<IngestorUid>,
     /// Last time at which this core wasn't allowed to write statuses; `None`: it always was.
     gate_shut_at: Option<Instant>,
-    /// True if the API server drops the fields about missing gateways and refused requests, since its CRDs are of
-    /// an earlier release.
+    /// True if the API server drops the fields `waiting` and `refusedRequests`, since its CRDs are older.
     server_prunes_fields: bool,
-    /// Names of the gateways that the metric of missing gateways shows, and when it was last updated.
-    missing: (BTreeSet<String>, Option<Instant>),
+    /// Gateways that the metric of missing gateways has a series for.
+    missing_gateways: BTreeSet<String>,
+    missing_updated_at: Option<Instant>,
 }
 
-/// Decision whether an Ingestor's status is written now.
 enum WriteDecision {
     /// The status isn't written, unless something changes.
     Skip,
     /// The status is checked again at this time.
     Later(Instant),
-    /// The status is to be written.
     Write(Box<PendingWrite>),
 }
 
-/// An Ingestor's status that is to be written.
 struct PendingWrite {
     change: StatusChange,
     uid: IngestorUid,
@@ -143,10 +135,12 @@ pub(super) async fn run(shared: Arc<Shared>, context: Arc<Context>, per_second: 
         exhausted_uids: BTreeSet::new(),
         gate_shut_at: None,
         server_prunes_fields: false,
-        missing: (BTreeSet::new(), None),
+        missing_gateways: BTreeSet::new(),
+        missing_updated_at: None,
     };
     loop {
-        let mut gateway_changes = reporter.subscribe_to_gateways();
+        let logs = reporter.shared.logs.all().into_iter();
+        let mut gateway_changes: Vec<_> = logs.map(|log| log.states.changes()).collect();
         reporter.write_due_statuses().await;
         tokio::time::sleep(CHECK_EVERY).await;
         tokio::select! {
@@ -162,25 +156,12 @@ async fn any_changed(receivers: &mut [watch::Receiver<u64>]) {
     if receivers.is_empty() {
         return std::future::pending().await;
     }
-    select_all(
-        receivers
-            .iter_mut()
-            .map(|receiver| Box::pin(receiver.changed())),
-    )
-    .await
-    .0
-    .ok();
+    let changes = receivers.iter_mut().map(watch::Receiver::changed);
+    drop(select_all(changes.map(Box::pin)).await);
 }
 
 impl Reporter {
-    /// Returns a receiver for each gateway that shows when the gateway reports something new about endpoints.
-    fn subscribe_to_gateways(&self) -> Vec<watch::Receiver<u64>> {
-        let logs = self.shared.logs.all();
-        logs.iter().map(|log| log.states.changes()).collect()
-    }
-
-    /// Checks the owned Ingestors that have changed, and writes the statuses that are due: the most urgent first,
-    /// and at most as many as are allowed in a second.
+    /// Checks the changed Ingestors, and writes the statuses that are due: the most urgent first, a second's worth.
     async fn write_due_statuses(&mut self) {
         if !self.shared.ingestors.is_complete() {
             return;
@@ -210,24 +191,20 @@ impl Reporter {
             && let Some(uid) = self.queue.pop_due()
         {
             // Looked at again, since writing the others took time.
-            match self.decide_write(&uid, self.shared.clock.instant()) {
-                // They come by urgency, so all that are left are about refused requests, too.
-                WriteDecision::Write(pending)
-                    if pending.change == StatusChange::Refusals
-                        && refusals > budget / REFUSALS_DIVISOR =>
-                {
-                    self.queue.mark_stale(uid);
-                    break;
-                }
-                WriteDecision::Write(pending) => {
-                    attempts += 1;
-                    refusals += usize::from(pending.change == StatusChange::Refusals);
-                    if self.write(*pending).await {
-                        tokio::time::sleep(pause).await;
-                    }
-                    self.queue.mark_stale(uid);
-                }
-                WriteDecision::Skip | WriteDecision::Later(_) => self.queue.mark_stale(uid),
+            let decision = self.decide_write(&uid, self.shared.clock.instant());
+            self.queue.mark_stale(uid);
+            let WriteDecision::Write(pending) = decision else {
+                continue;
+            };
+            let is_refusals = pending.change == StatusChange::Refusals;
+            // They come by urgency, so all that are left are about refused requests, too.
+            if is_refusals && refusals > budget / REFUSALS_DIVISOR {
+                break;
+            }
+            attempts += 1;
+            refusals += usize::from(is_refusals);
+            if self.write(*pending).await {
+                tokio::time::sleep(pause).await;
             }
         }
     }
@@ -250,11 +227,8 @@ impl Reporter {
             WriteDecision::Skip => None,
             WriteDecision::Later(at) => Some(Schedule::Later(at)),
             WriteDecision::Write(pending) => {
-                let history = self.history.get(uid);
-                Some(Schedule::Due(
-                    pending.change,
-                    history.and_then(|history| history.attempted_at),
-                ))
+                let attempted_at = self.history.get(uid).and_then(|last| last.attempted_at);
+                Some(Schedule::Due(pending.change, attempted_at))
             }
         };
         self.queue.schedule(uid, schedule);
@@ -270,20 +244,22 @@ impl Reporter {
             .await;
     }
 
+    /// Sets the gauges of the backlog, of the Ingestors' queues, and of the writes to the API server.
     fn update_gauges(&self, now: Instant) {
-        let metrics = &self.shared.metrics;
+        let (metrics, limiter) = (&self.shared.metrics, &self.shared.limiter);
         // An Ingestor with events that wait has a queue that runs, also while it is paused or held.
-        let summary = self.shared.accounts.summary(self.view.active_uids(), now);
+        let writes = self.shared.accounts.summary(self.view.active_uids(), now);
+        let (blocked_uids, oldest_due_at) = (&writes.idle, writes.front);
+        let blocked = blocked_uids.iter().map(|uid| self.view.backlog_of(uid));
         let backlog = self.view.backlog();
-        let idle = summary.idle.iter().map(|uid| self.view.backlog_of(uid));
         set_gauge(&metrics.backlog, backlog);
-        set_gauge(&metrics.due, backlog.saturating_sub(idle.sum()));
-        let wall = self.shared.clock.now();
-        metrics.late(summary.front.map_or(Duration::ZERO, |at| wall.since(at)));
-        set_gauge(&metrics.held, summary.held);
+        set_gauge(&metrics.due, backlog.saturating_sub(blocked.sum()));
+        let oldest_due_age = oldest_due_at.map(|at| self.shared.clock.now().since(at));
+        metrics.late(oldest_due_age.unwrap_or_default());
+        set_gauge(&metrics.held, writes.held);
         set_gauge(&metrics.active, self.shared.slots.len());
-        set_gauge(&metrics.width, self.shared.limiter.width());
-        set_gauge(&metrics.in_flight, self.shared.limiter.in_use());
+        set_gauge(&metrics.width, limiter.width());
+        set_gauge(&metrics.in_flight, limiter.in_use());
     }
 
     fn decide_write(&self, uid: &IngestorUid, now: Instant) -> WriteDecision {
@@ -334,7 +310,8 @@ impl Reporter {
         };
         let epoch = Epoch(u64::try_from(owner.epoch).unwrap_or_default());
         let holder = Holder(owner.holder.as_str().into());
-        self.shared.note_stored_owner(bucket, epoch, &holder)
+        self.shared
+            .with_owned(|owned| owned.note_stored_owner(bucket, epoch, &holder))
     }
 
     /// Returns the status that an Ingestor should have, and until when it stays correct if nothing changes.
@@ -385,15 +362,13 @@ impl Reporter {
             status.refused_requests.clear();
         }
         let gap_expiry = gap_shown_for(ingestor, source.as_deref(), wall);
-        let gap_expiry = gap_expiry
-            .into_iter()
-            .chain(silence_recheck_after(ingestor, &status, wall));
-        let valid_for = gap_expiry.chain(recent.expires_in).min();
-        (status, valid_for.map(|left| now + left))
+        let silence_check = silence_recheck_after(ingestor, &status, wall);
+        let expiries = [gap_expiry, silence_check, recent.expires_in];
+        let valid_for = expiries.into_iter().flatten().min();
+        (status, valid_for.map(|duration| now + duration))
     }
 
-    /// Writes one Ingestor's status, if this core still owns the Ingestor's bucket and may write now. Returns
-    /// whether a call was made.
+    /// Writes a status, if this core still owns the bucket and may write now. Returns whether a call was made.
     async fn write(&mut self, pending: PendingWrite) -> bool {
         let bucket = Bucket::of(&pending.uid);
         let owned_epoch = self.shared.epoch(bucket).map(|epoch| epoch.0);
@@ -401,16 +376,13 @@ impl Reporter {
             return false;
         }
         if let Err(failure) = self.notify_of_silence(&pending).await {
-            self.record_write(pending.uid, Err(failure), false);
+            let has_newer_owner = false;
+            self.record_write(pending.uid, Err(failure), has_newer_owner);
             return true;
         }
         let target = Target::of(&pending.ingestor.metadata);
-        let patch = status_writer::write(
-            &self.context.client,
-            &target,
-            &pending.owner,
-            &pending.status,
-        );
+        let client = &self.context.client;
+        let patch = status_writer::write(client, &target, &pending.owner, &pending.status);
         let outcome = self.shared.writer.call(Verb::Patch, patch).await;
         let has_newer_owner = match &outcome {
             Err(failure) if matches!(failure.cause.code(), Some(403 | 409 | 422)) => {
@@ -464,8 +436,7 @@ impl Reporter {
             }
             Err(failure) => {
                 let limit = max_backoff(&failure);
-                // As with the holds of writes, a refusal after an outage counts as the first
-                // failure.
+                // As with the holds of writes, a refusal after an outage counts as the first failure.
                 if history.max_backoff != limit {
                     history.failures = 0;
                 }

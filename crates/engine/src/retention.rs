@@ -53,8 +53,7 @@ pub trait Backlog: Send + Sync + std::fmt::Debug {
         logs: &'a [LogId],
     ) -> BoxFuture<'a, Option<Option<Millis>>>;
 
-    /// Returns whether this event of an Ingestor is finished. The events of a journal that is gone for good count
-    /// as finished.
+    /// Returns whether this event is finished. Those of a journal that is gone for good count as finished.
     fn is_committed(&self, ingestor: &IngestorUid, record: RecordId) -> BoxFuture<'_, bool>;
 }
 
@@ -68,33 +67,31 @@ pub struct Sweeper {
     limiter: Arc<Limiter>,
 }
 
-/// After a search for expired Observations, the pause is this many times as long as the search, so that searching
-/// takes a twentieth of the time. It is never shorter than usual, nor longer than [`MAX_PAUSE_FACTOR`] allows.
+/// The pause after a sweep is this many times as long as the sweep, so that sweeping takes a twentieth of the time.
 const PAUSE_FACTOR: u32 = 19;
 
 /// Longest pause between two sweeps for expired Observations, as a multiple of the usual pause.
 const MAX_PAUSE_FACTOR: u32 = 10;
 
-/// Returns how long to wait after a sweep for expired Observations that took `took`, where `every` is the usual
-/// pause.
+/// Returns the pause after a sweep that took `took`, where `every` is the usual pause.
 fn pause_after(every: Duration, took: Duration) -> Duration {
     let max_pause = every.saturating_mul(MAX_PAUSE_FACTOR);
     took.saturating_mul(PAUSE_FACTOR).clamp(every, max_pause)
 }
 
-/// Decides when it is this core's turn to remove expired Observations. A core that owns a quarter of all buckets
-/// has its turn at every fourth check.
+/// Decides when it is this core's turn to sweep: with a quarter of all buckets, at every fourth check.
 #[derive(Debug, Default)]
-struct SweepTurn(usize);
+struct SweepTurn {
+    credit: usize,
+}
 
 impl SweepTurn {
-    /// Returns whether this core removes expired Observations now. All cores together do that as often as a single
-    /// one would.
+    /// Returns whether this core sweeps now. All cores together do that as often as a single one would.
     fn is_due_now(&mut self, owned_buckets: usize) -> bool {
-        self.0 += owned_buckets;
-        let is_due_now = self.0 >= usize::from(BUCKETS);
+        self.credit += owned_buckets;
+        let is_due_now = self.credit >= usize::from(BUCKETS);
         if is_due_now {
-            self.0 -= usize::from(BUCKETS);
+            self.credit -= usize::from(BUCKETS);
         }
         is_due_now
     }
@@ -117,11 +114,8 @@ async fn sweep_for_ever(sweeper: Sweeper, every: Duration) -> ! {
         }
         let started_at = sweeper.clock.instant();
         let swept = sweeper.sweep().await;
-        let took = sweeper
-            .clock
-            .instant()
-            .saturating_duration_since(started_at);
-        wait = pause_after(every, took);
+        let now = sweeper.clock.instant();
+        wait = pause_after(every, now.saturating_duration_since(started_at));
         match swept {
             Ok(swept) => swept.log_failures(),
             Err(failure) => {
@@ -153,16 +147,8 @@ impl Swept {
     }
 }
 
-enum Removal {
-    Removed,
-    /// The Observation is gone already, or another one has its name now.
-    Gone,
-    Failed(Failure),
-}
-
 impl Sweeper {
-    /// Creates a sweeper, which removes expired Observations. It deletes them through `writer`. Before each
-    /// deletion it waits until `limiter` permits another call to the API server.
+    /// Creates a sweeper that deletes through `writer`, each time with a permit of `limiter`.
     #[must_use]
     pub const fn new(
         writer: Writer,
@@ -180,12 +166,10 @@ impl Sweeper {
         }
     }
 
-    /// Checks all Observations once, and removes those whose TTL has expired. One that can't be removed doesn't
-    /// keep the others from it.
+    /// Removes all Observations whose TTL has expired. One that can't be removed doesn't keep the others from it.
     ///
     /// # Errors
-    /// A page of Observations can't be listed, or the API server takes no deletions at all at the moment.
-    /// Observations that were removed before that stay removed.
+    /// A page can't be listed, or the API server takes no deletions at all. The sweep ends there.
     pub async fn sweep(&self) -> Result<Swept, Failure> {
         let mut swept = Swept::default();
         let mut token: Option<String> = None;
@@ -199,15 +183,15 @@ impl Sweeper {
                     continue;
                 }
                 match self.remove(&object).await {
-                    Removal::Removed => {
+                    Ok(true) => {
                         self.metrics.expired.inc();
                         swept.removed += 1;
                     }
-                    Removal::Gone => {}
-                    Removal::Failed(failure) if affects_all_deletions(&failure) => {
+                    Ok(false) => {}
+                    Err(failure) if affects_all_deletions(&failure) => {
                         return Err(failure);
                     }
-                    Removal::Failed(failure) => {
+                    Err(failure) => {
                         swept.failed += 1;
                         swept.first.get_or_insert(failure);
                     }
@@ -236,33 +220,32 @@ impl Sweeper {
                 let Some(oldest) = self.backlog.oldest(&uid, &logs).await else {
                     return false;
                 };
-                let has_window_events = oldest
-                    .zip(window_end)
-                    .is_some_and(|(oldest, end)| oldest < end);
-                !has_window_events
-                    && (oldest.is_none() || self.backlog.is_committed(&uid, record).await)
+                let Some(oldest) = oldest else { return true };
+                let is_window_done = window_end.is_none_or(|end| oldest >= end);
+                is_window_done && self.backlog.is_committed(&uid, record).await
             }
         }
     }
 
-    async fn remove(&self, object: &Aging) -> Removal {
+    /// Deletes an Observation. Returns false if it is gone or replaced already, or another core's by now.
+    async fn remove(&self, object: &Aging) -> Result<bool, Failure> {
         let meta = &object.metadata;
         let (Some(namespace), Some(name), Some(uid)) = (&meta.namespace, &meta.name, &meta.uid)
         else {
-            return Removal::Gone;
+            return Ok(false);
         };
         let permit = Arc::clone(&self.limiter).acquire().await;
         // The bucket may have got another owner while this waited.
         if !self.backlog.is_ours(&bucket_uid(object)) {
-            return Removal::Gone;
+            return Ok(false);
         }
         let delete = self.writer.observations().delete(namespace, name, uid);
         let outcome = self.writer.call(Verb::Delete, delete).await;
         drop(permit);
         match outcome {
-            Ok(()) => Removal::Removed,
-            Err(failure) if matches!(failure.cause.code(), Some(404 | 409)) => Removal::Gone,
-            Err(failure) => Removal::Failed(failure),
+            Ok(()) => Ok(true),
+            Err(failure) if matches!(failure.cause.code(), Some(404 | 409)) => Ok(false),
+            Err(failure) => Err(failure),
         }
     }
 }
@@ -275,18 +258,16 @@ fn earlier_clock(local: Millis, server: Option<Millis>) -> Millis {
     server.map_or(local, |server| server.min(local))
 }
 
-/// Returns the UID of the Ingestor that made an Observation, which determines the Observation's bucket. Without the
-/// annotation that names the Ingestor, it is the Observation's own UID.
+/// Returns the UID that determines an Observation's bucket: that of its Ingestor, or without one its own.
 fn bucket_uid(object: &Aging) -> IngestorUid {
     let annotations = object.metadata.annotations.as_ref();
-    let ingestor = annotations.and_then(|all| all.get(INGESTOR_UID));
+    let ingestor = annotations.and_then(|map| map.get(INGESTOR_UID));
     let uid = ingestor.or(object.metadata.uid.as_ref());
     IngestorUid(uid.map(String::as_str).unwrap_or_default().into())
 }
 
-/// Returns whether deleting any other Observation would fail as well: the API server doesn't accept this core's
-/// credentials, asks for fewer requests, or can't be reached. Any other failure may concern one object alone: a
-/// webhook, a policy, a namespace.
+/// Returns whether deleting any other Observation would fail as well. A webhook, a policy or a namespace may concern
+/// one object alone.
 fn affects_all_deletions(failure: &Failure) -> bool {
     match &failure.cause {
         Cause::Unreachable(_) => true,
@@ -325,10 +306,8 @@ mod tests {
         let all = usize::from(BUCKETS);
         let sweeps = |owned: &[usize]| {
             let mut turn = SweepTurn::default();
-            owned
-                .iter()
-                .filter(|owned| turn.is_due_now(**owned))
-                .count()
+            let turns = owned.iter().filter(|owned| turn.is_due_now(**owned));
+            turns.count()
         };
         assert_eq!(sweeps(&[all; 12]), 12);
         assert_eq!(sweeps(&[all / 4; 12]), 3);

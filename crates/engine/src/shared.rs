@@ -1,4 +1,4 @@
-//! Keeps the state that all parts of an engine share, such as the attached journals and the owned buckets (shards).
+//! Keeps the state that all parts of an engine share, such as the attached journals and the owned buckets.
 
 use std::sync::{Arc, atomic::AtomicU64};
 
@@ -31,14 +31,11 @@ use resources::observations::Observations;
 pub(super) struct Shared {
     pub(super) logs: Logs,
     pub(super) owned: Mutex<Owned>,
-    /// Wakes the task that sends reports to the `coordination` crate, such as that a bucket was released.
     pub(super) notice_queued: Notify,
-    /// Notified when buckets are to be released.
     pub(super) release_started: Notify,
     /// True if this core may begin writes to the API, claims of buckets and commits to journals.
     pub(super) write_gate: watch::Sender<bool>,
     pub(super) standby: Standby,
-    /// Number of finished events, by bucket.
     pub(super) finished_by_bucket: Vec<AtomicU64>,
     /// Requests that were finished last, which show duplicates from other gateways.
     pub(super) finished_requests: Mutex<FinishedRequests>,
@@ -108,11 +105,9 @@ impl Shared {
 
     /// Returns a random number, uniform in 0..1.
     pub(super) fn jitter(&self) -> f64 {
-        let mut random = self.random.lock();
-        random.random()
+        self.random.lock().random()
     }
 
-    /// Returns whether this core may begin writes to the API, claims of buckets and commits to journals.
     pub(super) fn is_gate_open(&self) -> bool {
         *self.write_gate.borrow()
     }

@@ -1,5 +1,4 @@
-//! Compiles decision specs, which say what an Ingestor's events become, and keeps the compiled ones while they are
-//! used.
+//! Compiles decision specs, which say what an Ingestor's events become, and caches them.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -10,25 +9,22 @@ use parking_lot::Mutex;
 use super::queue::Home;
 use decide::pipeline::Compiled;
 
-/// A compiled decision spec, which says what an Ingestor's events become, and the namespace in which its
-/// Observations are written.
+/// A compiled decision spec, and the namespace in which its Observations are written.
 #[derive(Clone, Debug)]
 pub struct Decider {
     pub compiled: Arc<Compiled>,
     pub home: Arc<Home>,
 }
 
-/// Reason why a decision spec, the rules for what an Ingestor's events become, can't be used.
+/// Reason why a decision spec can't be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The text in the journal can't be read as a decision spec, the settings by which events are processed.
     #[error("the recorded decision spec {digest:?} can't be read: {why}")]
     Unreadable {
         digest: SpecDigest,
         /// Message of the JSON parser.
         why: String,
     },
-    /// This version can't compile an expression of the decision spec, the settings by which events are processed.
     #[error(
         "the recorded decision spec {digest:?} doesn't compile here: {why}; an older release wrote it: go back to that, or drop its dead events"
     )]
@@ -39,8 +35,7 @@ pub enum Error {
     },
 }
 
-/// Number of decision specs (settings by which events are processed) that are kept in compiled form: one for each
-/// of 1,000 busy Ingestors, and some that have changed. Others are compiled when needed, in about a millisecond.
+/// Number of cached specs: one for each of 1,000 busy Ingestors, and some old ones. Compiling takes a millisecond.
 const CAPACITY: usize = 1_500;
 
 #[derive(Debug, Default)]
@@ -55,18 +50,17 @@ struct Cache {
 }
 
 impl Specs {
-    /// Returns a decision spec, by which events are processed, in compiled form. Calls `text` only to compile it.
+    /// Returns a compiled decision spec. Calls `text` only if it isn't cached, and gives `Ok(None)` if there is none.
     ///
     /// # Errors
-    /// The spec's text can't be parsed, or its expressions don't compile. A spec without a text is no error, but
-    /// gives `Ok(None)`.
+    /// The text can't be parsed, or its expressions don't compile.
     pub fn get(
         &self,
         digest: SpecDigest,
         text: impl FnOnce() -> Option<Arc<str>>,
     ) -> Result<Option<Decider>, Error> {
-        if let Some(known) = self.cached(digest) {
-            return Ok(Some(known));
+        if let Some(cached) = self.cached(digest) {
+            return Ok(Some(cached));
         }
         let Some(text) = text() else {
             return Ok(None);
@@ -88,10 +82,8 @@ impl Specs {
     fn insert(&self, digest: SpecDigest, decider: Decider) {
         let mut cache = self.cache.lock();
         if cache.by_digest.len() >= CAPACITY {
-            let oldest = cache
-                .by_digest
-                .iter()
-                .min_by_key(|(_, (last_used, _))| *last_used);
+            let entries = cache.by_digest.iter();
+            let oldest = entries.min_by_key(|(_, (last_used, _))| *last_used);
             if let Some(oldest) = oldest.map(|(digest, _)| *digest) {
                 cache.by_digest.remove(&oldest);
             }
@@ -151,18 +143,9 @@ mod tests {
 
     #[test]
     fn a_spec_that_cannot_be_read_says_so() {
-        let error = specs_of("{}").unwrap_err();
+        let (specs, digest) = (Specs::default(), SpecDigest::of("{}"));
+        let error = specs.get(digest, || Some("{}".into())).unwrap_err();
         assert!(error.to_string().contains("can't be read"), "{error}");
-        assert_eq!(
-            Specs::default()
-                .get(SpecDigest([0; 32]), || None)
-                .unwrap()
-                .map(drop),
-            None
-        );
-    }
-
-    fn specs_of(text: &str) -> Result<Option<Decider>, Error> {
-        Specs::default().get(SpecDigest::of(text), || Some(text.into()))
+        assert!(specs.get(digest, || None).unwrap().is_none());
     }
 }

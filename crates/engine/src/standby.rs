@@ -18,15 +18,12 @@ use journal::changes::{Cursor, Since};
 
 use super::shared::Shared;
 
-/// Maximum number of decision specs (rules for what events become) that are compiled ahead for buckets that this
-/// core may take over. It is half of the cache, so that those in use stay in it.
+/// Maximum number of specs that are compiled ahead: half of the cache, so that those in use stay in it.
 const MAX_PRECOMPILED: usize = 750;
 
-/// How often to compile changed CEL expressions of Ingestors whose buckets this core doesn't own, but would take
-/// over next. If these are other buckets than before, it compiles at once, since it may soon own one of them.
+/// How often changed specs are compiled. Those of new standby buckets are compiled at once.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 
-/// Buckets that this core would take over next, and for which its caches are kept warm.
 #[derive(Debug, Default)]
 pub(super) struct Standby {
     buckets: Mutex<BTreeSet<Bucket>>,
@@ -35,14 +32,8 @@ pub(super) struct Standby {
 
 impl Standby {
     pub(super) fn set(&self, buckets: Vec<Bucket>) {
-        let buckets = buckets.into_iter().collect();
-        *self.buckets.lock() = buckets;
+        *self.buckets.lock() = buckets.into_iter().collect();
         self.changed.notify_one();
-    }
-
-    fn buckets(&self) -> BTreeSet<Bucket> {
-        let buckets = self.buckets.lock();
-        buckets.clone()
     }
 }
 
@@ -73,7 +64,7 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
                 }
             }
         }
-        let buckets = shared.standby.buckets();
+        let buckets = shared.standby.buckets.lock().clone();
         precompile(&shared, shared.ingestors.of_buckets(&(&buckets - &warmed))).await;
         warmed = buckets;
     }
@@ -84,11 +75,8 @@ async fn precompile(shared: &Shared, uids: Vec<IngestorUid>) {
     for ingestor in ingestors.take(MAX_PRECOMPILED) {
         if let Some(text) = spec_text(shared, &ingestor) {
             // A spec that doesn't compile is reported when an event needs it.
-            drop(
-                shared
-                    .specs
-                    .get(SpecDigest::of(&text), || Some(text.into())),
-            );
+            let digest = SpecDigest::of(&text);
+            shared.specs.get(digest, || Some(text.into())).ok();
         }
         tokio::task::yield_now().await;
     }

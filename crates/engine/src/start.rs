@@ -15,7 +15,10 @@ use futures::future::join_all;
 use kube::Client;
 use parking_lot::Mutex;
 use prometheus::Registry;
-use tokio::sync::{mpsc, oneshot};
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::timeout,
+};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -32,16 +35,15 @@ use ops::{
 };
 
 use super::{
-    closed_endpoints::ClosedEndpoints, context, follow, load, log::Log, ownership, report,
-    shared::Shared, standby, storage, watch,
+    closed_endpoints::ClosedEndpoints, context, follow, load, log::Log, owned::Owned, ownership,
+    report, shared::Shared, standby, storage, watch,
 };
 
 /// Names of the conditions without which this process doesn't report that it is ready: the first list of Ingestors
 /// is complete, and events can be processed.
 pub const GATES: [&str; 2] = ["ingestors", "events"];
 
-/// Number of messages with reports, such as that a bucket was released, that the channel to the `coordination`
-/// crate holds. It is one: other reports, at most a few for each bucket, wait where they can still be withdrawn.
+/// Capacity of the channel of notices. Further ones, a few for each bucket, wait where they can still be withdrawn.
 const NOTICE_CAPACITY: usize = 1;
 
 #[derive(Clone, Debug)]
@@ -131,73 +133,65 @@ impl Engine {
         registry.register(Box::new(ClosedEndpoints::new(&shared)?))?;
         let pod_uid = options.pod_uid.clone();
         let context = context::spawn(&shared, ports.client, pod_uid, registry, tasks)?;
-        let (to, notices) = mpsc::channel(NOTICE_CAPACITY);
-        spawn(options, context, &shared, readiness, tasks);
-        let sending = ownership::forward_notices(Arc::clone(&shared), to);
-        spawn_until_stopped("engine: notices", sending, &shared, tasks);
-        Ok(Handle {
+        let (sender, notices) = mpsc::channel(NOTICE_CAPACITY);
+        let handle = Handle {
             shared,
             tasks: tasks.clone(),
             notices: Arc::new(Mutex::new(Some(notices))),
-        })
+        };
+        handle.spawn_tasks(&options, context, readiness, sender);
+        Ok(handle)
     }
 }
 
-/// Runs a task of the engine, which is dropped wherever it waits when the engine stops.
-fn spawn_until_stopped(
-    name: &'static str,
-    task: impl Future + Send + 'static,
-    shared: &Shared,
-    tasks: &Tasks,
-) {
-    let stop = shared.stop.clone();
-    tasks.spawn(name, async move {
-        stop.run_until_cancelled(Box::pin(task)).await;
-    });
+impl Handle {
+    /// Runs a task of the engine, which is dropped wherever it waits when the engine stops.
+    fn spawn(&self, name: &'static str, task: impl Future + Send + 'static) {
+        let stop = self.shared.stop.clone();
+        self.tasks.spawn(name, async move {
+            stop.run_until_cancelled(Box::pin(task)).await;
+        });
+    }
+
+    /// Starts the engine's background tasks.
+    fn spawn_tasks(
+        &self,
+        options: &Options,
+        context: Arc<Context>,
+        readiness: &Readiness,
+        notices: mpsc::Sender<Vec<Notice>>,
+    ) {
+        let (shared, client) = (|| Arc::clone(&self.shared), || context.client.clone());
+        let [list_gate, events_gate] = GATES.map(|name| readiness.gate(name));
+        let ingestors = watch::sync_ingestors(shared(), client(), list_gate);
+        self.spawn("engine: ingestors", ingestors);
+        let namespaces = watch::sync_namespaces(shared(), client());
+        self.spawn("engine: namespaces", namespaces);
+        let readiness = hold_readiness(shared(), events_gate);
+        self.tasks.spawn("engine: events", readiness);
+        self.spawn("engine: load", load::run(shared()));
+        self.spawn("engine: storage", storage::run(shared()));
+        let storage_reports = storage::report_to_gateways(shared());
+        self.spawn("engine: storage report", storage_reports);
+        self.spawn("engine: releases", expedite_releases(shared()));
+        self.spawn("engine: standby", standby::run(shared()));
+        let statuses = report::run(shared(), context, options.status_writes_per_second);
+        self.spawn("engine: status", statuses);
+        let sweeper = retention::Sweeper::new(
+            self.shared.writer.clone(),
+            shared(),
+            Arc::clone(&self.shared.clock),
+            self.shared.metrics.clone(),
+            Arc::clone(&self.shared.limiter),
+        );
+        let sweeps = retention::run(sweeper, options.sweep_every, self.stopped());
+        self.tasks.spawn("engine: retention", sweeps);
+        let notices = ownership::forward_notices(shared(), notices);
+        self.spawn("engine: notices", notices);
+    }
 }
 
-fn spawn(
-    options: Options,
-    context: Arc<Context>,
-    shared: &Arc<Shared>,
-    readiness: &Readiness,
-    tasks: &Tasks,
-) {
-    let [list, events] = GATES.map(|name| readiness.gate(name));
-    let watching = watch::sync_ingestors(Arc::clone(shared), context.client.clone(), list);
-    spawn_until_stopped("engine: ingestors", watching, shared, tasks);
-    let watching = watch::sync_namespaces(Arc::clone(shared), context.client.clone());
-    spawn_until_stopped("engine: namespaces", watching, shared, tasks);
-    tasks.spawn("engine: events", hold_readiness(Arc::clone(shared), events));
-    let load = load::run(Arc::clone(shared));
-    spawn_until_stopped("engine: load", load, shared, tasks);
-    let storage = storage::run(Arc::clone(shared));
-    spawn_until_stopped("engine: storage", storage, shared, tasks);
-    let reporting = storage::report_to_gateways(Arc::clone(shared));
-    spawn_until_stopped("engine: storage report", reporting, shared, tasks);
-    let releases = expedite_releases(Arc::clone(shared));
-    spawn_until_stopped("engine: releases", releases, shared, tasks);
-    let standby = standby::run(Arc::clone(shared));
-    spawn_until_stopped("engine: standby", standby, shared, tasks);
-    let writes = options.status_writes_per_second;
-    let reporting = report::run(Arc::clone(shared), context, writes);
-    spawn_until_stopped("engine: status", reporting, shared, tasks);
-    let sweeping = retention::run(
-        retention::Sweeper::new(
-            shared.writer.clone(),
-            Arc::clone(shared) as _,
-            Arc::clone(&shared.clock),
-            shared.metrics.clone(),
-            Arc::clone(&shared.limiter),
-        ),
-        options.sweep_every,
-        shared.stop.clone(),
-    );
-    tasks.spawn("engine: retention", sweeping);
-}
-
-/// Fulfils the process's readiness condition `events` when events can be processed, and withdraws it when the
-/// engine drains or stops.
+/// Opens the readiness gate `events` when events can be processed, and shuts it when the engine drains or stops.
 async fn hold_readiness(shared: Arc<Shared>, gate: Gate) {
     gate.shut("waiting for the list of Ingestors");
     if !shared.wait_for_ingestors().await {
@@ -211,21 +205,18 @@ async fn hold_readiness(shared: Arc<Shared>, gate: Gate) {
     gate.shut("no events are taken any more");
 }
 
-/// Number of connections to the API server that a new core opens ahead. The work that it takes over begins with
-/// writes of a few events at once. More connections are opened when they are needed; unused ones would cost the
-/// server more than they are worth.
+/// Number of connections to the API server that a new core opens ahead, for the first writes after a takeover. Unused
+/// ones would cost the server more than they are worth.
 const WARM_CONNECTIONS: usize = 4;
 
-/// Time limit for opening connections to the API server ahead. Handshakes take milliseconds, and a server that is
-/// slow with them is no reason to keep the core waiting.
+/// Time limit for opening them. Handshakes take milliseconds, and a slow server is no reason to keep the core waiting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long to wait for each journal's answer with the highest epoch that it remembers. A leader asks for these if
 /// the `ShardMap` object is lost, and waits longer than this in total.
 const EPOCH_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// How often to check whether a bucket that is to be released has waited long enough for a journal that can't be
-/// reached. It waits for ten times as long as this.
+/// How often to check whether a release has waited long enough for an unreachable journal: a tenth of that wait.
 const RELEASE_CHECK_EVERY: Duration = Duration::from_millis(100);
 
 async fn expedite_releases(shared: Arc<Shared>) -> ! {
@@ -238,8 +229,8 @@ async fn expedite_releases(shared: Arc<Shared>) -> ! {
 }
 
 impl Handle {
-    /// Sets the name under which this core owns buckets. All its buckets are dropped at once, and it subscribes to
-    /// the journals under the new name. `None`: it subscribes to no journal and owns nothing.
+    /// Sets this core's identity as an owner of buckets; `None`: it has none, and may own nothing. Drops all buckets at
+    /// once, and subscribes to the journals anew under that identity.
     pub fn became(&self, holder: Option<Holder>) {
         self.shared.set_holder(holder);
     }
@@ -261,48 +252,49 @@ impl Handle {
         }
     }
 
-    /// Makes this core the owner of these buckets, each with its epoch. If it owns a bucket
-    /// already, a higher epoch replaces the present one without a pause, and any other is ignored. Each journal
-    /// gets one request to accept this core as the owner of all of them.
+    /// Makes this core the owner of these buckets, and claims them in each journal with one request. For a bucket that
+    /// it owns already, a higher epoch replaces the present one without a pause, and any other is ignored.
     pub fn own(&self, buckets: &[(Bucket, Epoch)]) {
-        self.shared.own(buckets);
+        self.shared
+            .update_each(buckets, |owned, (bucket, epoch)| owned.own(bucket, epoch));
+        self.shared.wake_logs();
     }
 
-    /// Releases buckets: begins nothing new on them, finishes what is in flight and stores the outcomes. Then it
-    /// reports each one as [`Notice::Released`], unless the bucket was dropped meanwhile. It waits a second for a
-    /// journal that can't be reached, and two for one that doesn't answer; events without a stored outcome stay
-    /// there.
+    /// Finishes what is in flight on these buckets and stores the outcomes. Then reports each as [`Notice::Released`],
+    /// unless it was dropped meanwhile. Waits a second for a journal that can't be reached, and two for one that
+    /// doesn't answer; events without a stored outcome stay there.
     pub fn release(&self, buckets: &[(Bucket, Epoch)]) {
-        self.shared.release(buckets);
+        let now = self.shared.clock.instant();
+        let release = |owned: &mut Owned, (bucket, epoch)| owned.release(bucket, epoch, now);
+        self.shared.update_each(buckets, release);
+        self.shared.release_started.notify_one();
     }
 
     /// Abandons buckets at once: nothing new begins on them, and nothing under way is waited for.
     pub fn drop_buckets(&self, buckets: &[Bucket]) {
-        self.shared.drop_buckets(buckets);
+        self.shared.update_each(buckets, Owned::drop_bucket);
     }
 
-    /// Allows or forbids this core to begin writes to the API server, and to ask journals for events or store
-    /// results there. Calls under way end in any case, and reading goes on. After the start they are forbidden.
+    /// Opens or shuts the write gate. While it is shut, as after the start, no API write, claim or commit begins. Calls
+    /// under way are finished, and reading goes on.
     pub fn gate(&self, open: bool) {
-        let gate = &self.shared.write_gate;
-        if gate.send_if_modified(|current| std::mem::replace(current, open) != open) {
+        let set = |is_open: &mut bool| std::mem::replace(is_open, open) != open;
+        let has_changed = self.shared.write_gate.send_if_modified(set);
+        if has_changed {
             self.shared.metrics.gate.set(i64::from(open));
             info!(open, "the write gate has moved");
         }
     }
 
-    /// Sets the buckets that this core would take over next. The rules for their Ingestors' events are compiled
-    /// ahead.
+    /// Sets the buckets that this core would take over next, so that their Ingestors' specs are compiled ahead.
     pub fn standby(&self, buckets: Vec<Bucket>) {
         self.shared.standby.set(buckets);
     }
 
-    /// Returns the receiver of this core's reports to the `coordination` crate, such as that a bucket was released.
-    /// There is only one: `None` if it was taken before.
+    /// Takes the receiver of this core's notices. There is only one: `None` if it was taken before.
     #[must_use]
     pub fn notices(&self) -> Option<mpsc::Receiver<Vec<Notice>>> {
-        let mut notices = self.notices.lock();
-        notices.take()
+        self.notices.lock().take()
     }
 
     /// Opens some connections to the API server, since the first writes after a takeover would otherwise begin with
@@ -313,7 +305,7 @@ impl Handle {
         // Connect on the engine's own runtime, where the connections are used.
         self.tasks.spawn("engine: connections", async move {
             let connecting = observations.connect(WARM_CONNECTIONS);
-            drop(tokio::time::timeout(CONNECT_TIMEOUT, connecting).await);
+            drop(timeout(CONNECT_TIMEOUT, connecting).await);
             // The task that waited for this may have ended.
             connected.send(()).ok();
         });
@@ -326,11 +318,10 @@ impl Handle {
         self.shared.wait_for_ingestors().await;
     }
 
-    /// Returns how many events wait in the owned buckets of all journals, as the journals have last reported. Those
-    /// in missing gateways don't count.
+    /// Returns how many events wait in the owned buckets, as last reported. Those in missing gateways don't count.
     #[must_use]
     pub fn backlog(&self) -> u64 {
-        let (_, tenures) = self.shared.tenures();
+        let tenures = self.shared.tenures();
         let backlogs = self.shared.logs.backlogs(self.shared.clock.instant());
         let owned = backlogs
             .iter()
@@ -344,8 +335,7 @@ impl Handle {
         self.shared.storage.observations()
     }
 
-    /// Returns the gateways that can't be reached although they have unfinished events, as the Ingestors' statuses
-    /// say.
+    /// Returns the gateways that can't be reached although they have unfinished events, according to the statuses.
     #[must_use]
     pub fn missing(&self) -> Vec<Missing> {
         self.shared.missing_gateways()
@@ -358,48 +348,42 @@ impl Handle {
         followers(ingestors.iter().map(|(_, ingestor)| &**ingestor))
     }
 
-    /// Returns the highest epoch in each journal, and the highest in an Ingestor's
-    /// status. A lost `ShardMap` is made anew from them. Waits for the first list of Ingestors, and leaves out
-    /// journals that can't be reached.
+    /// Returns the highest stored epoch of each journal that answers, and of the Ingestors' statuses. A lost
+    /// `ShardMap` is rebuilt with epochs above them. Waits for the first list of Ingestors.
     pub async fn survey(&self) -> Vec<Epoch> {
         let logs = self.shared.logs.all();
-        let asked = join_all(logs.iter().map(|log| {
-            // A log that doesn't answer delays the others by no more than this.
-            tokio::time::timeout(EPOCH_TIMEOUT, log.queues.highest_epoch())
-        }));
-        let answers = asked.await.into_iter().flatten();
-        let mut epochs: Vec<Epoch> = answers.flatten().collect();
+        let requests = logs.iter().map(|log| log.queues.highest_epoch());
+        let answers = join_all(requests.map(|request| timeout(EPOCH_TIMEOUT, request))).await;
+        let answers_in_time = answers.into_iter().filter_map(Result::ok);
+        let mut epochs: Vec<Epoch> = answers_in_time.flatten().collect();
         if self.shared.wait_for_ingestors().await {
-            let all = self.shared.ingestors.all();
-            let owners = all
-                .iter()
-                .filter_map(|(_, one)| one.status.as_ref()?.owner.as_ref());
-            let stored = owners.filter_map(|owner| u64::try_from(owner.epoch).ok());
-            epochs.extend(stored.max().map(Epoch));
+            let ingestors = self.shared.ingestors.all().into_iter();
+            let status_epochs = ingestors.filter_map(|(_, ingestor)| {
+                let owner = ingestor.status.as_ref()?.owner.as_ref()?;
+                u64::try_from(owner.epoch).ok()
+            });
+            epochs.extend(status_epochs.max().map(Epoch));
         }
         epochs
     }
 
-    /// Makes this core the owner of every bucket, for tests with a single core. Its name is `pod#n`, and its epoch
-    /// `n`, which is higher than any epoch in a journal or status.
+    /// Makes this core the owner of every bucket and lets it write, for tests with a single core.
     #[cfg(feature = "testing")]
     pub async fn alone(&self, pod: &str) {
-        let highest = self.survey().await.into_iter().max().unwrap_or_default();
-        let epoch = Epoch(highest.0.saturating_add(1));
-        self.became(Some(Holder(format!("{pod}#{}", epoch.0).into())));
+        let highest_stored = self.survey().await.into_iter().max().unwrap_or_default();
+        let epoch = Epoch(highest_stored.0.saturating_add(1));
+        let holder = Holder(format!("{pod}#{}", epoch.0).into());
+        self.shared.set_holder(Some(holder));
         self.gate(true);
-        let all = (0..base::BUCKETS).map(Bucket);
-        self.own(&all.map(|bucket| (bucket, epoch)).collect::<Vec<_>>());
+        let buckets = (0..base::BUCKETS).map(|number| (Bucket(number), epoch));
+        self.own(&buckets.collect::<Vec<_>>());
     }
 
-    /// Drains the engine: it takes no new events, finishes what is in flight and stores the outcomes, and stops
-    /// within `deadline`. Events that aren't in flight stay in the journal for the next owner. Returns whether all
-    /// that was in flight is finished.
+    /// Takes no new events, finishes what is in flight, stores the outcomes, and stops within `deadline`. Other events
+    /// stay in the journal for the next owner. Returns whether all that was in flight is finished.
     pub async fn drain(&self, deadline: Duration) -> bool {
         self.shared.draining.cancel();
-        let is_drained = tokio::time::timeout(deadline, self.wait_until_idle())
-            .await
-            .is_ok();
+        let is_drained = timeout(deadline, self.wait_until_idle()).await.is_ok();
         if is_drained {
             info!("engine drained");
         } else {
@@ -413,8 +397,7 @@ impl Handle {
         is_drained
     }
 
-    /// Returns a token that is cancelled when this core processes no events any more: it was told to stop, or the
-    /// journal in this process has closed.
+    /// Returns a token that is cancelled when the engine stops: it was told to, or the local journal has closed.
     #[must_use]
     pub fn stopped(&self) -> CancellationToken {
         self.shared.stop.clone()

@@ -77,8 +77,7 @@ pub enum StatusChange {
     Nothing,
     /// Only the list of refused requests has changed. It is written last, since anybody can send bad requests.
     Refusals,
-    /// Counters, the number of unfinished events, or the time of the last event have changed. They are written
-    /// after the conditions.
+    /// Counters, the backlog, or the time of the last event have changed. They are written after the conditions.
     Counters,
     /// Conditions, endpoint or generation have changed. Such a status is written before all others.
     Conditions,
@@ -90,50 +89,41 @@ pub fn project(inputs: &StatusInputs<'_>) -> IngestorStatus {
     let ingestor = inputs.ingestor;
     let before = ingestor.status.as_ref();
     let generation = ingestor.metadata.generation;
-    // As with the backlog: what the status says stays as long as nobody knows better.
+    // As long as a journal was never reached, the backlog stays as the status has it.
     let stored = before.filter(|_| !inputs.whole);
     let waiting = stored.map_or(inputs.waiting, |status| status.waiting.as_slice());
+    let backlog = stored.and_then(|status| status.backlog);
     let reported = inputs.facts.map(|facts| facts.refused_requests.as_slice());
     let refused_before = before.map(|status| status.refused_requests.as_slice());
     let last_event_time = last_event_time(&inputs.tally, before);
     let degraded = gateway_missing_condition(waiting).unwrap_or_else(|| degraded_condition(inputs));
     let silent = silence::silent_condition(inputs, last_event_time.as_deref());
+    let unauthenticated = unauthenticated_condition(inputs);
     let states = [
         (ConditionType::Accepted, Some(accepted_condition(inputs))),
         (ConditionType::Ready, Some(ready_condition(inputs))),
         (ConditionType::Degraded, Some(degraded)),
-        (
-            ConditionType::Unauthenticated,
-            unauthenticated_condition(inputs),
-        ),
+        (ConditionType::Unauthenticated, unauthenticated),
         (ConditionType::Protected, protected_condition(inputs)),
         (ConditionType::Silent, silent),
     ];
     let old_conditions = before.map_or(&[][..], |status| status.conditions.as_slice());
-    let mut conditions: Vec<Condition> = states
-        .into_iter()
-        .filter_map(|(kind, state)| {
-            Some(state?.to_condition(kind, old_conditions, generation, inputs.now))
-        })
-        .collect();
-    if let Some(before) = source::ready_of_former_owner(inputs) {
-        let ready = conditions
-            .iter_mut()
-            .filter(|condition| condition.type_ == before.type_);
-        ready.for_each(|condition| condition.clone_from(before));
-    }
+    let former_ready = source::ready_of_former_owner(inputs);
+    let to_condition = |(kind, state): (_, Option<ConditionState>)| match former_ready {
+        Some(ready) if kind == ConditionType::Ready => Some(ready.clone()),
+        _ => Some(state?.to_condition(kind, old_conditions, generation, inputs.now)),
+    };
+    let mut conditions: Vec<Condition> = states.into_iter().filter_map(to_condition).collect();
     // Conditions that others added are theirs, and stay as they are.
     let own_types = ConditionType::ALL.map(ConditionType::as_str);
-    let foreign = old_conditions
-        .iter()
-        .filter(|c| !own_types.contains(&c.type_.as_str()));
-    conditions.extend(foreign.cloned());
+    let is_foreign = |condition: &&Condition| !own_types.contains(&condition.type_.as_str());
+    conditions.extend(old_conditions.iter().filter(is_foreign).cloned());
     IngestorStatus {
         observed_generation: generation,
         endpoint: inputs.facts.and_then(|facts| facts.endpoint.clone()),
         owner: before.and_then(|status| status.owner.clone()),
         counters: Some(counters(&inputs.tally, before)),
-        backlog: Some(backlog(inputs, before)),
+        backlog: backlog.or_else(|| Some(saturating_i64(inputs.tally.backlog))),
         waiting: waiting.to_vec(),
         last_event_time,
         source: source::source_progress(inputs),
@@ -196,8 +186,7 @@ fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
         };
         return condition_false(refusal_reason(refused), format!("{refused}{consequence}"));
     }
-    // A disabled Ingestor is never served. That the gateway has taken this up shows in the route's
-    // absence.
+    // A disabled Ingestor is never served. That the gateway has taken this up shows in the route's absence.
     if !inputs.ingestor.spec.enabled && facts.generation.is_none() {
         let message = "the spec is valid; spec.enabled is false";
         return condition_true(Reason::AsExpected, message);
@@ -261,35 +250,28 @@ fn serving_message(facts: &Facts) -> String {
             "{values} of the values of secret {secret} can't be used: at most 16 values count, and each needs 8 bytes, must suit the scheme, and can't be a placeholder of a sample"
         )
     });
-    let parts: Vec<_> = std::iter::once("the endpoint serves".to_owned())
-        .chain(broken_entry)
-        .chain(facts.keys.iter().cloned())
-        .chain(unused)
-        .collect();
+    let mut parts = vec!["the endpoint serves".to_owned()];
+    parts.extend(broken_entry);
+    parts.extend(facts.keys.iter().cloned().chain(unused));
     parts.join("; ")
 }
 
-/// Returns the condition that names missing gateways with unfinished events. It comes first, since nothing else
-/// that may be wrong is as urgent.
+/// Returns the condition `Degraded` if gateways with unfinished events are missing. No other cause is as urgent.
 fn gateway_missing_condition(waiting: &[Waiting]) -> Option<ConditionState> {
     let messages = waiting.iter().filter_map(|entry| {
         let since = entry.missing_since.as_ref()?;
-        let Waiting {
-            gateway, events, ..
-        } = entry;
+        let (gateway, events) = (&entry.gateway, entry.events);
         Some(format!(
             "the journal of gateway {gateway} hasn't responded since {since}, and {events} accepted events wait in it"
         ))
     });
-    let mut messages: Vec<_> = messages.collect();
+    let messages: Vec<_> = messages.collect();
     if messages.is_empty() {
         return None;
     }
-    messages.push(
-        "bring the gateway back with its volume, or give up the events with `zen-fabric abandon`"
-            .to_owned(),
-    );
-    let message = messages.join("; ");
+    let advice =
+        "bring the gateway back with its volume, or give up the events with `zen-fabric abandon`";
+    let message = format!("{}; {advice}", messages.join("; "));
     Some(condition_true(Reason::GatewayMissing, message))
 }
 
@@ -307,10 +289,8 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
         return condition_true(Reason::BacklogFull, message);
     }
     if inputs.ingestor.spec.output.observation.max_per_minute == Some(0) {
-        return condition_true(
-            Reason::Paused,
-            "maxPerMinute is 0; events wait in the journal",
-        );
+        let message = "maxPerMinute is 0; events wait in the journal";
+        return condition_true(Reason::Paused, message);
     }
     if let Some(degraded) = source::degraded_condition(inputs) {
         return degraded;
@@ -321,8 +301,7 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if let Some(error) = recent(inputs.expression) {
         return condition_true(Reason::ExpressionErrors, error);
     }
-    let message = "events are processed";
-    condition_false(Reason::AsExpected, message)
+    condition_false(Reason::AsExpected, "events are processed")
 }
 
 fn unauthenticated_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
@@ -363,32 +342,20 @@ fn condition_unknown(reason: Reason, message: &str) -> ConditionState {
     }
 }
 
-/// Returns the Ingestor's event counters. They never fall: if this core's sums are lower than the numbers in the
-/// status, the latter stay, since the core can't count events in a journal that it never reached or that is gone
-/// for good. A journal that can't be reached now counts as it was last seen.
+/// Returns the Ingestor's event counters. They never fall below those in the status, since this core can't count the
+/// events in a journal that it never reached or that is gone for good.
 fn counters(tally: &Tally, before: Option<&IngestorStatus>) -> Counters {
-    let stored = before.and_then(|status| status.counters.as_ref());
-    let at_least = |count: u64, stored: Option<i64>| saturating_i64(count).max(stored.unwrap_or(0));
+    let stored = before.and_then(|status| status.counters);
+    let stored = stored.unwrap_or_default();
     let accepted = tally.requests.saturating_add(tally.replays);
     Counters {
-        accepted: at_least(accepted, stored.map(|stored| stored.accepted)),
-        observed: at_least(tally.observed, stored.map(|stored| stored.observed)),
-        filtered: at_least(tally.filtered, stored.map(|stored| stored.filtered)),
-        deduplicated: at_least(tally.deduplicated, stored.map(|stored| stored.deduplicated)),
-        dead_lettered: at_least(
-            tally.dead_lettered,
-            stored.map(|stored| stored.dead_lettered),
-        ),
-        damaged: at_least(tally.damaged, stored.map(|stored| stored.damaged)),
+        accepted: saturating_i64(accepted).max(stored.accepted),
+        observed: saturating_i64(tally.observed).max(stored.observed),
+        filtered: saturating_i64(tally.filtered).max(stored.filtered),
+        deduplicated: saturating_i64(tally.deduplicated).max(stored.deduplicated),
+        dead_lettered: saturating_i64(tally.dead_lettered).max(stored.dead_lettered),
+        damaged: saturating_i64(tally.damaged).max(stored.damaged),
     }
-}
-
-/// Returns the number of the Ingestor's unfinished events in all journals. As long as one journal was never
-/// reached, the status keeps its value.
-fn backlog(inputs: &StatusInputs<'_>, before: Option<&IngestorStatus>) -> i64 {
-    let stored = before.and_then(|status| status.backlog);
-    let stored = stored.filter(|_| !inputs.whole);
-    stored.unwrap_or_else(|| saturating_i64(inputs.tally.backlog))
 }
 
 fn last_event_time(tally: &Tally, before: Option<&IngestorStatus>) -> Option<String> {

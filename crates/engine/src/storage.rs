@@ -17,10 +17,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::warn;
 
-use super::{
-    shared::Shared,
-    writer::{Scope, Trouble},
-};
+use super::{shared::Shared, writer::Trouble};
 use ops::{admin::fleet::StoredObservations, kube::failure::Verb};
 use pacing::{hold::HoldReason, storage::StorageLimit};
 
@@ -66,15 +63,10 @@ impl Storage {
         if limit.is_unknown(namespace) {
             self.count_wanted.notify_one();
         }
-        limit.holds_back(namespace).then(|| Trouble {
-            reason: HoldReason::StorageLimit,
-            message: format!(
+        limit.holds_back(namespace).then(|| { let message = format!(
                 "the cluster has reached its limit of {} Observations, and namespace {namespace} has more than its share. Its events wait in the journal. Set output.observation.ttlSecondsAfterCreation, delete old ones with `zen-fabric clean`, or raise the limit (--max-observations, in the chart observations.max)",
-                limit.max(),
-            ),
-            scope: Scope::Ingestor,
-            retry_after: None,
-        })
+                limit.max());
+Trouble::for_ingestor(HoldReason::StorageLimit, message) })
     }
 }
 
@@ -100,8 +92,8 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let storage = &shared.storage;
     let mut is_logged = false;
     loop {
-        let due = storage.limit.lock().due_for_count(shared.clock.instant());
-        for namespace in due {
+        let namespaces = storage.limit.lock().due_for_count(shared.clock.instant());
+        for namespace in namespaces {
             let counting = shared.writer.observations().count(namespace.as_deref());
             let counted = shared.writer.call(Verb::List, counting).await;
             storage.is_counted.store(counted.is_ok(), Ordering::Relaxed);

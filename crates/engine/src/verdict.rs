@@ -23,8 +23,7 @@ pub enum Verdict {
     /// The API server refuses this Observation. A test Observation without unusual values shows whether the event
     /// is the reason: only if that one is accepted does the event become a dead letter.
     AskPlain,
-    /// The failure may concern one Observation alone: only further writes of the same Observation wait. If several
-    /// Observations fail, all writes of the Ingestor wait.
+    /// Only further writes of this Observation wait. If several fail, all writes of the Ingestor do.
     HoldName(HoldReason),
     /// The failure concerns all Observations: all writes of the Ingestor wait.
     HoldIngestor(HoldReason),
@@ -58,7 +57,7 @@ pub fn verdict(failure: &Failure) -> Verdict {
             reason,
             resource,
             message,
-            retry_after: _,
+            ..
         } => verdict_for_status(failure.verb, *code, reason, resource, message),
     }
 }

@@ -24,14 +24,12 @@ use ops::{
 
 use super::shared::Shared;
 
-/// Keeps the cache of Ingestors, [`Shared::ingestors`], up to date. The process can report that it is ready once
-/// the first list is complete.
+/// Keeps [`Shared::ingestors`] up to date, and opens the readiness `gate` once the first list is complete.
 pub(super) async fn sync_ingestors(shared: Arc<Shared>, client: Client, gate: Gate) {
     gate.shut("waiting for the list of Ingestors");
     let api: Api<DeserializeGuard<Ingestor>> = Api::all(client);
-    let drop_managed_fields =
-        |object: &mut DeserializeGuard<Ingestor>| object.managed_fields_mut().clear();
-    let stream = watcher(api, client::watching()).modify(drop_managed_fields);
+    let stream = watcher(api, client::watching());
+    let stream = stream.modify(|object| object.managed_fields_mut().clear());
     let mut stream = std::pin::pin!(stream.backoff(Waits::default()));
     let mut trouble = Trouble::default();
     while let Some(event) = stream.next().await {
@@ -82,9 +80,7 @@ pub(super) async fn sync_namespaces(shared: Arc<Shared>, client: Client) {
     }
 }
 
-/// Removes what this core remembers of a deleted Ingestor. If its last events are still being processed, that
-/// happens after them. The gateway removes the Ingestor from its journal, but stored events keep the settings under
-/// which they were accepted.
+/// Removes the account of a deleted Ingestor. If its last events are still being processed, their queue does that.
 fn forget_ingestor(shared: &Shared, uid: &IngestorUid) {
     info!(ingestor = %uid, "ingestor is gone; its backlog is finished");
     if !shared.slots.is_running(uid) {

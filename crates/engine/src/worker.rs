@@ -1,6 +1,5 @@
-//! Processes the events of one Ingestor in one journal: fetches them, decides what they become, writes
-//! Observations, and stores the outcomes. It runs while there is work, and keeps no events in memory while it can
-//! only wait.
+//! Processes the events of one Ingestor in one journal: fetches them, decides what they become, writes Observations,
+//! and stores the outcomes. It runs while there is work, and keeps no events while it can only wait.
 
 pub(super) mod contain;
 mod fetch;
@@ -32,7 +31,7 @@ use super::{
     writer::Written,
 };
 use pacing::{
-    account::{Account, RecentFailure},
+    account::{Account, Ledger, RecentFailure},
     limiter::Permit,
 };
 
@@ -43,9 +42,8 @@ const MAX_ITEMS: usize = 4_096;
 /// Maximum memory for one Ingestor's events with their Observations, in bytes and roughly. A single event may take
 /// more. At 1.5 KiB for an Observation, there is room for about `MAX_RECORDS` events with one each.
 const MAX_BYTES: usize = 2 * 1_024 * 1_024;
-/// Maximum number of events that are fetched from a journal at once.
+/// Limits of one fetch: the number of events, and the size of their bodies.
 const FETCH_RECORDS: u32 = 256;
-/// Maximum size of the event bodies, in bytes, that are fetched from a journal at once.
 const FETCH_BYTES: usize = 256 * 1_024;
 /// Maximum number of events that are fetched for an Ingestor whose writes have failed. One of them is chosen for a
 /// trial write. It is also the number of Observations whose failures are remembered.
@@ -53,7 +51,7 @@ const PROBE_RECORDS: u32 = 64;
 /// Maximum number of an Ingestor's events that are skipped because their Observations can't be written. Reading
 /// them again takes about a second. Beyond it, no more events are read until one of these can be written.
 const MAX_SKIPPED: usize = 8_192;
-/// Maximum number of events, or parts of a split event, in one write: as many parts as one event may have.
+/// Maximum number of items in one write: as many as one event may have.
 const BATCH_ITEMS: usize = 1_000;
 /// Maximum number of writes of one Ingestor's Observations at once: as many as a core ever has under way in total.
 const MAX_WRITES: usize = 128;
@@ -66,10 +64,12 @@ const COALESCE_FOR: Duration = Duration::from_secs(1);
 /// keeps waiting for longer stay in the journal for the next owner.
 const FLUSH_FOR: Duration = Duration::from_millis(100);
 
+/// Stands for the name of an Observation where a hold concerns the whole Ingestor.
+const NO_NAME: &str = "";
+
 type Writing = BoxFuture<'static, (Batch, Written)>;
 type Committing = BoxFuture<'static, (Vec<Ended>, Result<(), SubscriptionError>)>;
 
-/// Processes the events of one Ingestor in one journal.
 struct Queue {
     shared: Arc<Shared>,
     claimed: Arc<ClaimedBucket>,
@@ -82,17 +82,14 @@ struct Queue {
     /// Position of the last event that was taken into memory.
     cursor: Option<Position>,
     is_caught_up: bool,
-    /// True if this task reads no more events, since it has left so many in the journal after failed writes. Until
-    /// that changes, the Ingestor's other Observations can't be written either.
+    /// True if the queue has skipped so many events after failed writes that it reads no more.
     is_crowded: bool,
-    /// Last seen value of [`Ledger::seen_recoveries`](pacing::account::Ledger), which counts how often the Ingestor's writes
-    /// have worked again after failures. If it has risen since, this task tries its writes again.
+    /// Last seen value of the ledger's count of recoveries. If that has risen, this queue tries its writes again.
     seen_recoveries: u64,
     /// When the oldest event in memory was accepted, as last reported for the metrics.
     oldest_event_at: Option<Millis>,
     memory: Option<OwnedSemaphorePermit>,
-    /// Permission to keep a few events in memory while writes fail, without counting them towards the memory's
-    /// limit, so that other Ingestors can use the room: see [`Queue::try_release_memory`].
+    /// Lets the queue keep a few events without `memory` while writes fail: see [`Queue::try_release_memory`].
     unbudgeted_permit: Option<OwnedSemaphorePermit>,
     fetching: Option<BoxFuture<'static, Result<Fetched, SubscriptionError>>>,
     writing: FuturesUnordered<Writing>,
@@ -100,18 +97,11 @@ struct Queue {
     permit: Option<Permit>,
     uncommitted: Vec<Ended>,
     committing: Option<Committing>,
-    /// Earliest time to read events from the journal again, or to store outcomes there, after a failed call or an
-    /// event that can't be processed yet.
+    /// Earliest time for the next fetch or commit, after a failed call or an event that can't be processed yet.
     retry_at: Option<Instant>,
     /// When the Ingestor's `maxPerMinute` allows the next write, if the queue has to wait for it.
     paced_until: Option<Instant>,
-    /// Set while this task keeps no events in memory, since none can be written soon. The inner value is when it
-    /// reads them again; `Some(None)`: once the Ingestor's spec changes.
-    #[expect(
-        clippy::option_option,
-        reason = "not parked; parked for good; parked until a time"
-    )]
-    parked: Option<Option<Instant>>,
+    parked: Option<Parked>,
     phase: Phase,
 }
 
@@ -122,7 +112,14 @@ impl Drop for Queue {
     }
 }
 
-/// Which work the task that processes an Ingestor's events may begin: it may have to end soon.
+/// State of a queue that keeps no events in memory, since none can be written soon.
+#[derive(Clone, Copy)]
+struct Parked {
+    /// When it reads them again; `None`: once the Ingestor's spec changes.
+    until: Option<Instant>,
+}
+
+/// Which work a queue may begin: it may have to end soon.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
     /// The task reads events from the journal and writes Observations.
@@ -133,28 +130,15 @@ enum Phase {
     Closing,
 }
 
-enum Event {
-    Fetched(Result<Fetched, SubscriptionError>),
-    Wrote(Batch, Written),
-    Committed(Vec<Ended>, Result<(), SubscriptionError>),
-    Granted(Permit),
-    WakeUp,
-    SpecChanged,
-    GateMoved,
-    Timer,
-    Draining,
-    Stop,
-}
-
 impl Queue {
     fn new(
-        shared: Arc<Shared>,
-        claimed: Arc<ClaimedBucket>,
-        uid: IngestorUid,
+        shared: &Arc<Shared>,
+        claimed: &Arc<ClaimedBucket>,
+        uid: &IngestorUid,
         wake_up: Arc<Notify>,
     ) -> Self {
         Self {
-            account: shared.accounts.get_or_create(&uid),
+            account: shared.accounts.get_or_create(uid),
             spec_changes: shared.ingestors.changes(),
             write_gate: shared.write_gate.subscribe(),
             phase: if claimed.draining.is_cancelled() {
@@ -162,9 +146,9 @@ impl Queue {
             } else {
                 Phase::Running
             },
-            shared,
-            claimed,
-            uid,
+            shared: Arc::clone(shared),
+            claimed: Arc::clone(claimed),
+            uid: uid.clone(),
             wake_up,
             window: Window::default(),
             cursor: None,
@@ -193,8 +177,7 @@ impl Queue {
             let now = self.shared.clock.instant();
             self.retry_at = self.retry_at.filter(|at| *at > now);
             self.close_when_due(now);
-            // Writes come first: they put aside what can't be written now, and the fetch reads on
-            // past it.
+            // Writes come first: they put aside what can't be written now, and the fetch reads on past it.
             self.start_writes(now);
             self.start_fetch(now);
             self.start_commit(now);
@@ -203,43 +186,29 @@ impl Queue {
             }
             self.park_if_idle(now);
             self.publish_oldest_event(self.window.front());
-            match self.next_event().await {
-                Event::Fetched(outcome) => self.on_fetched(outcome),
-                Event::Wrote(batch, written) => self.on_written(batch, written),
-                Event::Committed(ends, outcome) => self.on_committed(ends, outcome),
-                Event::Granted(permit) => self.permit = Some(permit),
-                Event::WakeUp => self.on_more_events(),
-                Event::SpecChanged => self.apply_rate_limit().await,
-                Event::GateMoved => {}
-                Event::Timer => self.parked = None,
-                Event::Draining => {
-                    self.phase = Phase::Flushing(self.shared.clock.instant() + FLUSH_FOR);
-                    // What the fetch would bring is the next owner's, and it may wait for room for
-                    // long.
-                    self.fetching = None;
-                    self.window.wake_all();
-                }
-                Event::Stop => return,
+            let wake_at = self.next_wake();
+            tokio::select! {
+                biased;
+                () = self.claimed.stop.cancelled() => return,
+                Some((batch, written)) = self.writing.next() => self.on_written(batch, written),
+                (ends, outcome) = optional(&mut self.committing) => self.on_committed(ends, outcome),
+                outcome = optional(&mut self.fetching) => self.on_fetched(outcome),
+                permit = optional(&mut self.acquiring) => self.permit = Some(permit),
+                () = self.wake_up.notified() => self.on_more_events(),
+                Ok(()) = self.spec_changes.changed() => self.apply_rate_limit().await,
+                Ok(()) = self.write_gate.changed() => {}
+                () = self.claimed.draining.cancelled(), if !self.is_draining() => self.begin_flush(),
+                () = sleep_until(&*self.shared.clock, wake_at) => self.parked = None,
             }
         }
     }
 
-    async fn next_event(&mut self) -> Event {
-        let wake = self.next_wake();
-        let (shared, claimed) = (Arc::clone(&self.shared), Arc::clone(&self.claimed));
-        tokio::select! {
-            biased;
-            () = claimed.stop.cancelled() => Event::Stop,
-            Some((batch, written)) = self.writing.next() => Event::Wrote(batch, written),
-            (ends, outcome) = optional(&mut self.committing) => Event::Committed(ends, outcome),
-            outcome = optional(&mut self.fetching) => Event::Fetched(outcome),
-            permit = optional(&mut self.acquiring) => Event::Granted(permit),
-            () = self.wake_up.notified() => Event::WakeUp,
-            Ok(()) = self.spec_changes.changed() => Event::SpecChanged,
-            Ok(()) = self.write_gate.changed() => Event::GateMoved,
-            () = claimed.draining.cancelled(), if !self.is_draining() => Event::Draining,
-            () = sleep_until(&*shared.clock, wake) => Event::Timer,
-        }
+    /// Stops fetching, since the bucket is being released, and lets all waiting items be written for a short time.
+    fn begin_flush(&mut self) {
+        self.phase = Phase::Flushing(self.shared.clock.instant() + FLUSH_FOR);
+        // What the fetch would bring is the next owner's, and it may wait long for memory.
+        self.fetching = None;
+        self.window.wake_all();
     }
 
     /// Reports when the oldest of the Ingestor's events in this task's memory was accepted, for the metrics.
@@ -267,23 +236,19 @@ impl Queue {
         if is_blocked {
             return;
         }
-        let (max_records, is_held) = {
-            let ledger = self.account.lock();
-            let max_records = ledger
-                .pace
-                .within(now, Duration::from_secs(1), FETCH_RECORDS);
-            (max_records, ledger.holds.width(2) == 1)
-        };
         // A held Ingestor gets a few records, so that a probe has names to choose from; one with a
         // pace gets what can be written within a second. Else the window is refilled when half is
         // done, so that a fetch is worth its while.
-        let max_records = if is_held {
-            max_records.min(PROBE_RECORDS)
-        } else {
-            max_records
+        let wanted = {
+            let Ledger { holds, pace, .. } = &*self.account.lock();
+            let max = if holds.holds_all() {
+                PROBE_RECORDS
+            } else {
+                FETCH_RECORDS
+            };
+            pace.within(now, Duration::from_secs(1), max)
         };
-        let Some(records) = NonZeroU32::new(max_records).filter(|_| self.has_room(max_records))
-        else {
+        let Some(records) = NonZeroU32::new(wanted).filter(|_| self.has_room(wanted)) else {
             return;
         };
         let limit = FetchLimit {
@@ -294,17 +259,16 @@ impl Queue {
             None
         } else {
             let memory = fetch::try_reserve_memory(&self.claimed, limit);
-            // A queue that holds room doesn't wait for more: a log's many queues would all wait for
-            // each other.
+            // A queue that holds memory doesn't wait for more: a log's many queues would all wait for each other.
             if memory.is_none() && !self.try_release_memory(now) {
                 return;
             }
             memory
         };
         let (shared, claimed) = (Arc::clone(&self.shared), Arc::clone(&self.claimed));
-        let range = (self.cursor, limit);
-        self.fetching =
-            Some(fetch::fetch(shared, claimed, self.uid.clone(), range, memory).boxed());
+        let uid = self.uid.clone();
+        let fetch = fetch::fetch(shared, claimed, uid, self.cursor, limit, memory);
+        self.fetching = Some(fetch.boxed());
     }
 
     /// Reports for the Ingestor's status whether failed writes of some Observations keep all others waiting.
@@ -321,8 +285,7 @@ impl Queue {
         }
     }
 
-    /// Returns whether `wanted` more events fit into memory. To make room, the queue skips events that must wait
-    /// because an earlier write of the same Observation has failed.
+    /// Returns whether `wanted` more events fit into memory. To make room, skips events behind failed writes.
     fn has_room(&mut self, wanted: u32) -> bool {
         let is_paced = wanted < FETCH_RECORDS;
         let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
@@ -334,8 +297,7 @@ impl Queue {
         if fits(&self.window, 0) {
             return true;
         }
-        let account = Arc::clone(&self.account);
-        let ledger = account.lock();
+        let ledger = self.account.lock();
         let is_held = |name: &str| ledger.holds.attempts(name) > 0;
         let has_skipped = !ledger.holds.is_free() && self.window.pass_over(is_held);
         let held_names = self.window.held(is_held);
@@ -352,11 +314,9 @@ impl Queue {
             Err(error) => return self.on_subscription_error(&error),
         };
         self.claimed.log.mark_answered(self.shared.clock.instant());
-        let has_new_events = self
-            .shared
-            .slots
-            .has_new_events(&self.uid, self.claimed.log.id);
-        self.is_caught_up = fetched.is_caught_up && !has_new_events;
+        let log = self.claimed.log.id;
+        self.is_caught_up =
+            fetched.is_caught_up && !self.shared.slots.has_new_events(&self.uid, log);
         if let Some(memory) = fetched.memory {
             match &mut self.memory {
                 Some(reserved) => reserved.merge(memory),
@@ -370,12 +330,9 @@ impl Queue {
         }
         self.wake_gathered();
         if let Some(trouble) = fetched.trouble {
-            self.hold_writes("", &trouble);
-            self.retry_at = self
-                .account
-                .lock()
-                .holds
-                .wait(self.shared.clock.instant(), "");
+            self.hold_writes(NO_NAME, &trouble);
+            let now = self.shared.clock.instant();
+            self.retry_at = self.account.lock().holds.wait(now, NO_NAME);
         }
         self.release_spare_memory();
     }
@@ -406,11 +363,8 @@ impl Queue {
             let spare = memory.num_permits().saturating_sub(needed_kib);
             drop(memory.split(spare));
         }
-        let memory = self
-            .memory
-            .as_ref()
-            .map_or(0, OwnedSemaphorePermit::num_permits);
-        if memory >= needed_kib {
+        let reserved_kib = self.memory.as_ref().map(OwnedSemaphorePermit::num_permits);
+        if reserved_kib.unwrap_or(0) >= needed_kib {
             self.unbudgeted_permit = None;
         }
     }
@@ -425,10 +379,10 @@ impl Queue {
         }
         let (claimed, uid) = (Arc::clone(&self.claimed), self.uid.clone());
         let ends = std::mem::take(&mut self.uncommitted);
+        let clock = Arc::clone(&self.shared.clock);
         let commit = async move {
-            let call = claimed.log.begin_call(now);
-            let outcome = claimed.subscription.commit(&uid, ends.clone()).await;
-            drop(call);
+            let commit = claimed.subscription.commit(&uid, ends.clone());
+            let outcome = claimed.log.track(&*clock, commit).await;
             (ends, outcome)
         };
         self.committing = Some(commit.boxed());
@@ -441,29 +395,25 @@ impl Queue {
         }
         self.claimed.log.mark_answered(self.shared.clock.instant());
         self.shared.count_finished(self.claimed.bucket, ends.len());
-        let mut letters = ends.iter().filter(|end| !end.letters.is_empty());
-        let letter = letters.next_back();
-        let spec = letter.and_then(|end| self.window.spec(end.position));
-        self.window.committed(&ends);
-        self.release_spare_memory();
-        if is_full(&self.window) {
-            self.wake_gathered();
-        }
-        for end in ends {
+        for end in &ends {
             self.shared.metrics.ended(end.items);
             if let Some(letter) = end.letters.last() {
                 let message = format!("{}: {}", letter.reason, letter.message);
                 self.account.lock().letter = Some(RecentFailure {
                     at_and_why: (self.shared.clock.now(), message),
-                    spec,
+                    spec: self.window.spec(end.position),
                 });
             }
+        }
+        self.window.committed(&ends);
+        self.release_spare_memory();
+        if is_full(&self.window) {
+            self.wake_gathered();
         }
     }
 }
 
-/// Returns whether enough events are in memory for now: half of the maximum number or size. Once there are fewer,
-/// the next call to the journal fetches many events at once, which is worth its cost.
+/// Returns whether the window is at least half full. Below that, a fetch brings enough to be worth its cost.
 fn is_full(window: &Window) -> bool {
     window.len() >= MAX_RECORDS / 2
         || window.items() >= MAX_ITEMS / 2

@@ -4,7 +4,7 @@
 mod object;
 mod transitions;
 
-use std::{collections::BTreeMap, future::Future, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tracing::Instrument as _;
 
@@ -69,9 +69,8 @@ pub enum Scope {
     Ingestor,
 }
 
-/// Maximum number of rounds in one attempt to write an Observation. Another round begins if somebody has changed
-/// the object, or deleted it and created it again, between two calls. After the last round, the write is tried
-/// again later, since such changes probably go on.
+/// Maximum number of rounds in one write. Another round begins if somebody has changed or replaced the object between
+/// two calls. After the last one the write is held, since such changes probably go on.
 const MAX_ROUNDS: usize = 4;
 
 /// Longest pause of all writes after the API server answered 429. Priority and fairness asks for a second or so.
@@ -79,9 +78,6 @@ const MAX_ROUNDS: usize = 4;
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 impl Writer {
-    /// Creates a writer of Observations. Its calls go through `observations`, and each tells `limiter` how the API
-    /// server responds.
-    #[must_use]
     pub(crate) const fn new(
         observations: Observations,
         limiter: Arc<Limiter>,
@@ -101,7 +97,6 @@ impl Writer {
 
     /// Returns a writer for Ingestors whose writes have failed. If its calls fail, too, that says nothing new about
     /// the API server, so they don't change how many writes this core makes at once.
-    #[must_use]
     pub(super) fn probing(&self) -> Self {
         Self {
             adapts_limiter: false,
@@ -109,8 +104,6 @@ impl Writer {
         }
     }
 
-    /// Returns the client for reading and deleting Observations, and for other calls besides writing events.
-    #[must_use]
     pub(crate) const fn observations(&self) -> &Observations {
         &self.observations
     }
@@ -130,32 +123,31 @@ impl Writer {
     }
 
     async fn write_with_retries(&self, batch: &Batch) -> Written {
-        let Some((first, rest)) = batch.items.split_first() else {
+        let items = batch.items.as_slice();
+        let Some((first, rest)) = items.split_first() else {
             return Written::default();
         };
-        let mut last_conflict = None;
+        let mut conflict = None;
         for _ in 0..MAX_ROUNDS {
             let attempt = match first.item.dedup {
-                DedupKind::Fingerprint { .. } if batch.items.iter().any(is_transition_event) => {
+                DedupKind::Fingerprint { .. } if items.iter().any(is_transition_event) => {
                     if !rest.is_empty() {
                         return Written::one_by_one();
                     }
                     self.write_transition(first).await.map(|end| vec![end])
                 }
                 DedupKind::Event | DedupKind::Fingerprint { .. } => {
-                    self.create_with_unique_ids(first, rest).await
+                    self.create_with_unique_ids(first, items).await
                 }
-                DedupKind::Aggregate { .. } => self.aggregate(batch, first, rest).await,
+                DedupKind::Aggregate { .. } => self.aggregate(first, items).await,
             };
             let failure = match attempt {
                 Ok(ends) => return Written::finished(ends),
                 Err(failure) => failure,
             };
             match verdict(&failure) {
-                Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew => {
-                    last_conflict = Some(failure)
-                }
-                Verdict::AskPlain if is_aggregate(first) && !rest.is_empty() => {
+                Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew => conflict = Some(failure),
+                Verdict::AskPlain if first.is_aggregate() && !rest.is_empty() => {
                     return Written::one_by_one();
                 }
                 Verdict::AskPlain => return self.diagnose_refusal(first, &failure).await,
@@ -168,78 +160,64 @@ impl Writer {
                 }
             }
         }
-        last_conflict.map_or_else(Written::default, |failure| {
+        conflict.map_or_else(Written::default, |failure| {
             Written::on_hold(HoldReason::Conflict, Scope::Name, &failure)
         })
     }
 
-    /// Writes events with [`Self::create_or_deduplicate`], which creates the first one's Observation and drops the others as
-    /// duplicates. An event whose id belongs to an earlier one with another body gets a new id: two webhooks of a
-    /// provider may send the same id. If one gateway gets both, it has already changed the second id.
+    /// Creates the Observation of the `first` of `items`; the others are duplicates. One whose id belongs to an event
+    /// with another body gets a new id: two webhooks of a provider may send the same id to two gateways.
     async fn create_with_unique_ids(
         &self,
         first: &Work,
-        rest: &[Work],
+        items: &[Work],
     ) -> Result<Vec<ItemEnd>, Failure> {
-        let mut ends = self.create_or_deduplicate(first, rest).await?;
-        for (work, end) in std::iter::once(first).chain(rest).zip(&mut ends) {
+        let stored = self.create_or_read(first).await?;
+        let mut ends = outcomes_against(items, &stored.metadata.annotations);
+        for (work, end) in items.iter().zip(&mut ends) {
             let is_reused = matches!(end, ItemEnd::Dead(letter) if *letter.reason == *DeadReason::KeyReused.as_str());
             if let Some(renamed) = is_reused.then(|| object::with_own_id(work)).flatten() {
-                let retried = self.create_or_deduplicate(&renamed, &[]).await?;
-                *end = retried.into_iter().next().unwrap_or(ItemEnd::Deduplicated);
+                let stored = self.create_or_read(&renamed).await?;
+                *end = outcome_against(&renamed, &stored.metadata.annotations);
             }
         }
         Ok(ends)
     }
 
-    /// Writes items (parts of events) with the deduplication strategy `event` or `fingerprint`: the first one
-    /// creates the Observation, and the others are duplicates of it.
-    async fn create_or_deduplicate(
-        &self,
-        first: &Work,
-        rest: &[Work],
-    ) -> Result<Vec<ItemEnd>, Failure> {
-        let (namespace, name) = (&*first.home.namespace, first.item.name.as_str());
-        match self.create(first, first.item.spec.clone()).await {
-            Ok(stored) => Ok(outcomes_against(first, rest, &stored.metadata.annotations)),
+    /// Creates the Observation of an item. If its name is taken, returns the existing one.
+    async fn create_or_read(&self, work: &Work) -> Result<Stored, Failure> {
+        match self.create(work, work.item.spec.clone()).await {
             Err(failure) if verdict(&failure) == Verdict::Look => {
-                let read = self.observations.look(namespace, name);
-                let stored = self.call(Verb::Get, read).await?;
-                Ok(outcomes_against(first, rest, &stored.metadata.annotations))
+                let read = self
+                    .observations
+                    .look(&work.home.namespace, &work.item.name);
+                self.call(Verb::Get, read).await
             }
-            Err(failure) => Err(failure),
+            created => created,
         }
     }
 
-    /// Creates the Observation of an event.
     async fn create(&self, work: &Work, spec: ObservationSpec) -> Result<Stored, Failure> {
         let (namespace, name) = (&*work.home.namespace, work.item.name.as_str());
-        let created = self
-            .observations
-            .create(namespace, name, object::to_create(work, spec));
+        let body = object::to_create(work, spec);
+        let created = self.observations.create(namespace, name, body);
         let stored = self.call(Verb::Create, created).await?;
         self.storage.record_created(namespace);
         self.record_latency(work);
         Ok(stored)
     }
 
-    /// Writes events with the deduplication strategy `aggregate`: creates the Observation that counts them, or adds
-    /// to an existing one those events that it doesn't count yet.
-    async fn aggregate(
-        &self,
-        batch: &Batch,
-        first: &Work,
-        rest: &[Work],
-    ) -> Result<Vec<ItemEnd>, Failure> {
+    /// Creates the Observation that counts `items`, or adds to the existing one those that it doesn't count yet.
+    async fn aggregate(&self, first: &Work, items: &[Work]) -> Result<Vec<ItemEnd>, Failure> {
         let (namespace, name) = (&*first.home.namespace, first.item.name.as_str());
         let read = self.observations.get(namespace, name);
         match self.call(Verb::Get, read).await {
-            Ok(object) => self.add_to_aggregate(batch, object).await,
+            Ok(object) => self.add_to_aggregate(items, object).await,
             Err(failure) if verdict(&failure) == Verdict::BeginAnew => {
-                let further = rest.iter().map(|work| (work.id, &work.item.spec));
+                let further = items.iter().skip(1).map(|work| (work.id, &work.item.spec));
                 let spec = aggregate::add(first.item.spec.clone(), further);
                 let stored = self.create(first, spec).await?;
-                Ok(outcomes_against(first, rest, &stored.metadata.annotations))
+                Ok(outcomes_against(items, &stored.metadata.annotations))
             }
             Err(failure) => Err(failure),
         }
@@ -247,29 +225,20 @@ impl Writer {
 
     async fn add_to_aggregate(
         &self,
-        batch: &Batch,
+        items: &[Work],
         object: Observation,
     ) -> Result<Vec<ItemEnd>, Failure> {
         let none = BTreeMap::new();
         let annotations = object.metadata.annotations.as_ref().unwrap_or(&none);
-        let ends = batch
-            .items
-            .iter()
-            .map(|work| outcome_against(work, annotations))
-            .collect();
-        let uncounted: Vec<&Work> = batch
-            .items
-            .iter()
-            .filter(|work| !aggregate::covers(&object.spec.applied, work.id))
-            .collect();
+        let ends = outcomes_against(items, annotations);
+        let is_counted = |work: &Work| aggregate::covers(&object.spec.applied, work.id);
+        let uncounted: Vec<_> = items.iter().filter(|work| !is_counted(work)).collect();
         let Some(first) = uncounted.first() else {
             return Ok(ends);
         };
         let (namespace, name) = (&*first.home.namespace, first.item.name.as_str());
-        let body = object::with_sum(
-            object,
-            uncounted.iter().map(|work| (work.id, &work.item.spec)),
-        );
+        let additions = uncounted.iter().map(|work| (work.id, &work.item.spec));
+        let body = object::with_sum(object, additions);
         let updated = self.observations.update(namespace, name, body);
         self.call(Verb::Update, updated).await?;
         for work in uncounted {
@@ -355,19 +324,9 @@ fn is_transition_event(work: &Work) -> bool {
     work.item.spec.ended.is_some()
 }
 
-fn is_aggregate(work: &Work) -> bool {
-    matches!(work.item.dedup, DedupKind::Aggregate { .. })
-}
-
-fn outcomes_against(
-    first: &Work,
-    rest: &[Work],
-    annotations: &BTreeMap<String, String>,
-) -> Vec<ItemEnd> {
-    let items = std::iter::once(first).chain(rest);
-    items
-        .map(|work| outcome_against(work, annotations))
-        .collect()
+fn outcomes_against(items: &[Work], annotations: &BTreeMap<String, String>) -> Vec<ItemEnd> {
+    let outcome = |work| outcome_against(work, annotations);
+    items.iter().map(outcome).collect()
 }
 
 /// Returns an event's result if its Observation exists already. The annotations there say which event created it.
@@ -378,7 +337,7 @@ fn outcome_against(work: &Work, annotations: &BTreeMap<String, String>) -> ItemE
         return ItemEnd::Observed;
     }
     let payload = format!("{:?}", work.payload);
-    if is_aggregate(work)
+    if work.is_aggregate()
         && annotation(RECORD).is_some_and(|made_by| aggregate::behind(work.id, made_by))
     {
         let message = "it was refused before another item of its record made the observation";
@@ -387,20 +346,16 @@ fn outcome_against(work: &Work, annotations: &BTreeMap<String, String>) -> ItemE
     let differs = |stored_payload: &str| stored_payload != payload && !work.is_rewritten;
     if work.item.dedup == DedupKind::Event && annotation(PAYLOAD).is_none_or(differs) {
         let made_by = annotation(RECORD).unwrap_or("something else");
-        return dead_letter(
-            work,
-            DeadReason::KeyReused,
-            format!(
-                "observation {}/{} was made by {made_by} from another payload with the same event id; replay it to give it an id of its own",
-                work.home.namespace, work.item.name
-            ),
+        let message = format!(
+            "observation {}/{} was made by {made_by} from another payload with the same event id; replay it to give it an id of its own",
+            work.home.namespace, work.item.name
         );
+        return dead_letter(work, DeadReason::KeyReused, message);
     }
     ItemEnd::Deduplicated
 }
 
-/// Returns the result for an event, or a part of a split event, that becomes a dead letter, as retries can't help.
-pub(super) fn dead_letter(work: &Work, reason: DeadReason, message: String) -> ItemEnd {
+fn dead_letter(work: &Work, reason: DeadReason, message: String) -> ItemEnd {
     ItemEnd::Dead(Letter {
         index: work.id.index,
         reason: Arc::from(reason.as_str()),
@@ -409,19 +364,17 @@ pub(super) fn dead_letter(work: &Work, reason: DeadReason, message: String) -> I
 }
 
 impl Written {
-    const fn finished(ends: Vec<ItemEnd>) -> Self {
+    fn finished(ends: Vec<ItemEnd>) -> Self {
         Self {
             ends,
-            trouble: None,
-            singly: false,
+            ..Self::default()
         }
     }
 
-    const fn one_by_one() -> Self {
+    fn one_by_one() -> Self {
         Self {
-            ends: Vec::new(),
-            trouble: None,
             singly: true,
+            ..Self::default()
         }
     }
 
@@ -429,21 +382,15 @@ impl Written {
         Self::dead_letters(items, reason, &failure.to_string())
     }
 
-    /// Returns the result for a batch of events that all become dead letters, since retries can't help.
     pub(super) fn dead_letters(items: &[Work], reason: DeadReason, message: &str) -> Self {
-        let ends = items.iter();
-        Self::finished(
-            ends.map(|work| dead_letter(work, reason, message.to_owned()))
-                .collect(),
-        )
+        let end = |work| dead_letter(work, reason, message.to_owned());
+        Self::finished(items.iter().map(end).collect())
     }
 
-    /// Returns the result for a batch of events that was not written. All of them are tried again.
-    pub(super) const fn not_written(trouble: Trouble) -> Self {
+    pub(super) fn not_written(trouble: Trouble) -> Self {
         Self {
-            ends: Vec::new(),
             trouble: Some(trouble),
-            singly: false,
+            ..Self::default()
         }
     }
 
@@ -453,6 +400,15 @@ impl Written {
 }
 
 impl Trouble {
+    pub(super) const fn for_ingestor(reason: HoldReason, message: String) -> Self {
+        Self {
+            reason,
+            message,
+            scope: Scope::Ingestor,
+            retry_after: None,
+        }
+    }
+
     pub(super) fn from_failure(reason: HoldReason, scope: Scope, failure: &Failure) -> Self {
         Self {
             reason,
@@ -465,64 +421,28 @@ impl Trouble {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
-    use crate::queue::Home;
-    use base::{LogId, Millis, PayloadDigest, Position, RecordId};
-    use decide::pipeline::Item;
+    use crate::queue::tests::work;
+    use base::PayloadDigest;
 
     #[test]
     fn rewritten_redelivery_is_a_duplicate() {
-        let spec = json!({
-            "source": "s", "category": "security", "severity": "low", "eventType": "x",
-            "detectedAt": "2026-01-01T00:00:00Z",
-        });
-        let record = |position| RecordId {
-            log: LogId(7),
-            position: Position(position),
-        };
-        let work = |is_rewritten| Work {
-            id: aggregate::ItemId {
-                record: record(2),
-                index: 0,
-            },
-            accepted_at: Millis(0),
-            payload: PayloadDigest([2; 32]),
-            is_rewritten,
-            home: Arc::new(Home {
-                namespace: "team".into(),
-                uid: "n".into(),
-            }),
-            item: Arc::new(Item {
-                index: 0,
-                name: "o".to_owned(),
-                labels: BTreeMap::new(),
-                annotations: BTreeMap::new(),
-                spec: serde_json::from_value(spec.clone()).unwrap(),
-                dedup: DedupKind::Event,
-            }),
-        };
-        let first = format!("{}/0", record(1));
-        let first = BTreeMap::from([
-            (RECORD.to_owned(), first),
+        let (first, mut second) = (work(1), work(2));
+        let annotations = BTreeMap::from([
+            (RECORD.to_owned(), first.id.to_string()),
             (PAYLOAD.to_owned(), format!("{:?}", PayloadDigest([1; 32]))),
         ]);
-        assert_eq!(outcome_against(&work(true), &first), ItemEnd::Deduplicated);
-        assert!(matches!(
-            outcome_against(&work(false), &first),
-            ItemEnd::Dead(_)
-        ));
+        let outcome = |work: &Work| outcome_against(work, &annotations);
+        assert!(matches!(outcome(&second), ItemEnd::Dead(_)));
+        second.is_rewritten = true;
+        assert_eq!(outcome(&second), ItemEnd::Deduplicated);
     }
 
     #[test]
     fn only_event_writes_signal_load() {
         let slow = Duration::from_secs(2);
-        let has_signal = |verb| load_signal(verb, &Ok(()), slow).is_some();
-        let with_signal: Vec<Verb> = Verb::ALL
-            .into_iter()
-            .filter(|verb| has_signal(*verb))
-            .collect();
+        let has_signal = |verb: &Verb| load_signal(*verb, &Ok(()), slow).is_some();
+        let with_signal: Vec<_> = Verb::ALL.into_iter().filter(has_signal).collect();
         assert_eq!(with_signal, [Verb::Create, Verb::Get, Verb::Update]);
         let refused = Err::<(), _>(Failure {
             verb: Verb::List,

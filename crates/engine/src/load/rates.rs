@@ -7,8 +7,7 @@ use std::{
 
 use base::Bucket;
 
-/// Time constant of the moving average of a bucket's load. It is so long that a burst of a few seconds moves no
-/// bucket to another core.
+/// Time constant of the moving average: so long that a burst of a few seconds moves no bucket to another core.
 const SMOOTHING: Duration = Duration::from_secs(30);
 
 /// Maximum time between two reports of the buckets' loads to the `coordination` crate.
@@ -35,23 +34,20 @@ impl Load {
     ) -> Option<Vec<(Bucket, u32)>> {
         let previous_at = self.measured_at.replace(now);
         self.rates.retain(|bucket, _| finished.contains_key(bucket));
-        let seconds =
-            previous_at.map(|previous_at| now.saturating_duration_since(previous_at).as_secs_f64());
+        let elapsed = now.saturating_duration_since(previous_at.unwrap_or(now));
+        let seconds = elapsed.as_secs_f64();
         for (bucket, count) in finished {
             let rate = self.rates.entry(*bucket).or_insert(0.0);
-            if let Some(seconds) = seconds.filter(|seconds| *seconds > 0.0) {
+            if seconds > 0.0 {
                 let weight = 1.0 - (-seconds / SMOOTHING.as_secs_f64()).exp();
                 *rate += (to_f64(*count) / seconds - *rate) * weight;
             }
         }
-        let loads: BTreeMap<Bucket, u32> = self
-            .rates
-            .iter()
-            .map(|(bucket, rate)| {
-                let minimum = ingestors.get(bucket).copied().unwrap_or(0);
-                (*bucket, round_to_u32(*rate).max(minimum))
-            })
-            .collect();
+        let load = |(bucket, rate): (&Bucket, &f64)| {
+            let minimum = ingestors.get(bucket).copied().unwrap_or(0);
+            (*bucket, round_to_u32(*rate).max(minimum))
+        };
+        let loads: BTreeMap<Bucket, u32> = self.rates.iter().map(load).collect();
         let is_due = self
             .reported_at
             .is_none_or(|at| now.saturating_duration_since(at) >= REPORT_EVERY);
@@ -68,7 +64,6 @@ impl Load {
     }
 }
 
-/// Returns whether a bucket's load has changed by more than a tenth.
 fn differs_by_a_tenth(before: Option<u32>, now: u32) -> bool {
     before.is_none_or(|before| u64::from(now.abs_diff(before)) * 10 > u64::from(before))
 }
@@ -108,7 +103,7 @@ mod tests {
             }
         }
 
-        fn after_a_second(&mut self, events: u64) -> Option<u32> {
+        fn second(&mut self, events: u64) -> Option<u32> {
             self.now += Duration::from_secs(1);
             let ended = BTreeMap::from([(BUCKET, events)]);
             let reported = self.load.measure(self.now, &ended, &self.ingestors)?;
@@ -120,7 +115,7 @@ mod tests {
     #[test]
     fn idle_load_is_the_ingestor_count() {
         let mut bench = Bench::new(3);
-        let reported: Vec<_> = (0..61).map(|_| bench.after_a_second(0)).collect();
+        let reported: Vec<_> = (0..61).map(|_| bench.second(0)).collect();
         let at: Vec<_> = (0..61).filter(|at| reported[*at].is_some()).collect();
         assert_eq!(at, [0, 30, 60]);
         assert!(reported.iter().flatten().all(|load| *load == 3));
@@ -129,40 +124,29 @@ mod tests {
     #[test]
     fn steady_rate_is_reported_in_steps() {
         let mut bench = Bench::new(1);
-        let reported: Vec<u32> = (0..300)
-            .filter_map(|_| bench.after_a_second(1_000))
-            .collect();
-        assert!(
-            (990..=1_000).contains(reported.last().unwrap()),
-            "{reported:?}"
-        );
-        assert!(
-            reported.len() < 60,
-            "{}: not at every second",
-            reported.len()
-        );
-        assert!(
-            reported.windows(2).all(|two| two[0] <= two[1]),
-            "{reported:?}"
-        );
+        let reported: Vec<u32> = (0..300).filter_map(|_| bench.second(1_000)).collect();
+        let last = reported.last().unwrap();
+        assert!((990..=1_000).contains(last), "{reported:?}");
+        assert!(reported.len() < 60, "not at every second: {reported:?}");
+        assert!(reported.is_sorted(), "{reported:?}");
     }
 
     #[test]
     fn burst_is_smoothed() {
         let mut bench = Bench::new(1);
-        bench.after_a_second(0);
-        let reported = bench.after_a_second(3_000).unwrap();
+        bench.second(0);
+        let reported = bench.second(3_000).unwrap();
         assert!((95..=100).contains(&reported), "{reported}");
     }
 
     #[test]
     fn a_bucket_that_is_given_away_is_forgotten() {
         let mut bench = Bench::new(1);
-        bench.after_a_second(3_000);
-        bench.after_a_second(3_000);
+        bench.second(3_000);
+        bench.second(3_000);
         let none = BTreeMap::new();
         let reported = bench.load.measure(bench.now, &none, &bench.ingestors);
         assert_eq!(reported, None);
-        assert_eq!(bench.after_a_second(0), Some(1), "and begins anew");
+        assert_eq!(bench.second(0), Some(1), "and begins anew");
     }
 }

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Log, Logs};
+use super::{KnownLogs, Log, Logs};
 use crate::status::waiting::{GatewayBacklog, MISSING, UNSERVED, WRITTEN, step};
 use base::{IngestorUid, LogId};
 
@@ -27,30 +27,31 @@ impl DetachedLog {
         let waiting = tallies.filter(|(_, tally)| tally.backlog > 0);
         Self {
             detached_at: now,
-            unreachable_since: now.checked_sub(log.lost_for(now)).unwrap_or(now),
+            unreachable_since: now.checked_sub(log.unreachable_for(now)).unwrap_or(now),
             gateway: log.gateway_name(),
             backlogs: waiting.map(|(uid, tally)| (uid, tally.backlog)).collect(),
         }
     }
 
-    fn lost_for(&self, now: Instant) -> Duration {
+    fn unreachable_for(&self, now: Instant) -> Duration {
         now.saturating_duration_since(self.unreachable_since)
+    }
+
+    fn is_missing(&self, now: Instant) -> bool {
+        self.unreachable_for(now) >= MISSING
     }
 }
 
 impl Log {
     /// Returns for how long the journal has been unreachable; zero if it can be reached.
-    fn lost_for(&self, now: Instant) -> Duration {
-        if !self.is_unreachable() {
-            return Duration::ZERO;
-        }
-        let lost = self.lost.lock();
-        lost.map_or(Duration::ZERO, |lost| now.saturating_duration_since(lost))
+    fn unreachable_for(&self, now: Instant) -> Duration {
+        let since = self.reachability.lock().unreachable_since;
+        now.saturating_duration_since(since.unwrap_or(now))
     }
 
     /// Returns whether the journal has been unreachable for so long that its gateway counts as missing.
     pub(crate) fn is_missing(&self, now: Instant) -> bool {
-        self.lost_for(now) >= MISSING
+        self.unreachable_for(now) >= MISSING
     }
 
     fn gateway_name(&self) -> Arc<str> {
@@ -64,23 +65,21 @@ impl Logs {
     /// Returns how many unfinished events of an Ingestor each gateway had when it last answered. The journal of
     /// this process is left out, since it belongs to no gateway.
     pub(crate) fn gateway_backlogs(&self, uid: &IngestorUid, now: Instant) -> Vec<GatewayBacklog> {
-        let by_id = self.by_id.read();
-        let left = self.left.lock();
-        let attached = by_id.values().filter(|log| !log.queues.is_local());
+        let KnownLogs { attached, detached } = &*self.known.read();
+        let attached = attached.values().filter(|log| !log.queues.is_local());
         let attached = attached.map(|log| GatewayBacklog {
             log: log.id,
             gateway: log.gateway_name(),
             events: log.states.tally(uid).backlog,
-            lost_for: log.lost_for(now),
-            written: log.lost_for(now) >= WRITTEN,
+            lost_for: log.unreachable_for(now),
+            written: log.unreachable_for(now) >= WRITTEN,
         });
-        let detached = left.iter().filter(|(log, _)| !by_id.contains_key(log));
-        let detached = detached.map(|(log, left)| GatewayBacklog {
-            log: *log,
-            gateway: Arc::clone(&left.gateway),
-            events: left.backlogs.get(uid).copied().unwrap_or_default(),
-            lost_for: left.lost_for(now),
-            written: left.lost_for(now) >= WRITTEN,
+        let detached = detached.iter().map(|(id, log)| GatewayBacklog {
+            log: *id,
+            gateway: Arc::clone(&log.gateway),
+            events: log.backlogs.get(uid).copied().unwrap_or_default(),
+            lost_for: log.unreachable_for(now),
+            written: log.unreachable_for(now) >= WRITTEN,
         });
         attached.chain(detached).collect()
     }
@@ -88,61 +87,56 @@ impl Logs {
     /// Returns the number of unfinished events by Ingestor, for each journal apart. Journals of missing gateways
     /// are left out, since the Ingestors' statuses say how many events wait there.
     pub(crate) fn backlogs(&self, now: Instant) -> Vec<(IngestorUid, u64)> {
-        let by_id = self.by_id.read();
-        let left = self.left.lock();
-        let attached = by_id.values().filter(|log| !log.is_missing(now));
+        let KnownLogs { attached, detached } = &*self.known.read();
+        let attached = attached.values().filter(|log| !log.is_missing(now));
         let attached = attached.flat_map(|log| log.states.tallies());
         let attached = attached.map(|(uid, tally)| (uid, tally.backlog));
-        let detached = left
-            .iter()
-            .filter(|(log, left)| !by_id.contains_key(log) && left.lost_for(now) < MISSING);
-        let detached = detached.flat_map(|(_, left)| left.backlogs.clone());
-        let all = attached.chain(detached).filter(|(_, events)| *events > 0);
-        all.collect()
+        let detached = detached.values().filter(|log| !log.is_missing(now));
+        let detached = detached.flat_map(|log| log.backlogs.clone());
+        let backlogs = attached.chain(detached);
+        backlogs.filter(|(_, events)| *events > 0).collect()
     }
 
-    /// Returns the number of one Ingestor's unfinished events, without gateways unreachable for `MISSING`.
+    /// Returns the number of one Ingestor's unfinished events, without those in missing gateways.
     pub(crate) fn backlog(&self, uid: &IngestorUid, now: Instant) -> u64 {
-        let by_id = self.by_id.read();
-        let left = self.left.lock();
-        let attached = by_id.values().filter(|log| !log.is_missing(now));
+        let KnownLogs { attached, detached } = &*self.known.read();
+        let attached = attached.values().filter(|log| !log.is_missing(now));
         let attached = attached.map(|log| log.states.tally(uid).backlog);
-        let detached = left
-            .iter()
-            .filter(|(log, left)| !by_id.contains_key(log) && left.lost_for(now) < MISSING);
-        let detached = detached.filter_map(|(_, left)| left.backlogs.get(uid).copied());
+        let detached = detached.values().filter(|log| !log.is_missing(now));
+        let detached = detached.filter_map(|log| log.backlogs.get(uid).copied());
         attached.chain(detached).sum()
     }
 
-    /// Returns how long each gateway has been unreachable, as a stage: 0 is less than 30 seconds, and 3 is five
-    /// minutes or more. Each stage changes the Ingestors' statuses. `None`: the gateways never reached.
+    /// Returns the stage of each gateway's outage: see [`step`]. `None` stands for gateways that were never reached.
     pub(crate) fn outage_stages(&self, now: Instant) -> Vec<(Option<LogId>, u8)> {
-        let all = self.outages(now).into_iter();
-        let all = all.map(|(id, lost_for)| (Some(id), step(lost_for)));
-        all.chain([(None, step(self.uptime(now)))]).collect()
+        let outages = self.outages(now).into_iter();
+        let stages = outages.map(|(id, lost_for)| (Some(id), step(lost_for)));
+        stages.chain([(None, step(self.uptime(now)))]).collect()
     }
 
     /// Returns for how long each journal has been unreachable, also those of gateways that have left.
     fn outages(&self, now: Instant) -> Vec<(LogId, Duration)> {
-        let by_id = self.by_id.read();
-        let left = self.left.lock();
-        let attached = by_id.iter().map(|(id, log)| (*id, log.lost_for(now)));
-        let detached = left.iter().filter(|(log, _)| !by_id.contains_key(log));
-        let detached = detached.map(|(id, left)| (*id, left.lost_for(now)));
+        let KnownLogs { attached, detached } = &*self.known.read();
+        let attached = attached
+            .iter()
+            .map(|(id, log)| (*id, log.unreachable_for(now)));
+        let detached = detached
+            .iter()
+            .map(|(id, log)| (*id, log.unreachable_for(now)));
         attached.chain(detached).collect()
     }
 
     /// Returns whether all gateways have been unreachable for so long that senders can't reach one either.
     pub(crate) fn is_unserved(&self, now: Instant) -> bool {
-        let mut all = self.outages(now).into_iter();
-        self.uptime(now) >= UNSERVED && all.all(|(_, lost_for)| lost_for >= UNSERVED)
+        let mut outages = self.outages(now).into_iter();
+        self.uptime(now) >= UNSERVED && outages.all(|(_, lost_for)| lost_for >= UNSERVED)
     }
 
-    /// Returns whether a gateway was lost a short while ago, and may have accepted events that this core doesn't
-    /// know of. One that is missing for longer isn't waited for.
+    /// Returns whether a gateway was lost lately, and may have events that this core doesn't know of. One that is
+    /// missing for longer isn't waited for.
     pub(crate) fn is_any_lost(&self, now: Instant) -> bool {
-        let mut all = self.outages(now).into_iter();
-        all.any(|(_, lost_for)| !lost_for.is_zero() && lost_for < MISSING)
+        let mut outages = self.outages(now).into_iter();
+        outages.any(|(_, lost_for)| !lost_for.is_zero() && lost_for < MISSING)
     }
 
     /// Returns how long ago this core was started, and so began to look for gateways.

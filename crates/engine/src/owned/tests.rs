@@ -1,14 +1,14 @@
-use proptest::prelude::*;
+use proptest::{prelude::*, sample::select};
 
 use super::{work::MAX_RIVALS_REPORTED, *};
+use base::time::{Clock as _, SystemClock};
 
 const A: LogId = LogId(0xa);
 const B: LogId = LogId(0xb);
 const BUCKET: Bucket = Bucket(7);
 
-#[expect(clippy::disallowed_methods, reason = "any moment will do as the first")]
 fn now() -> Instant {
-    Instant::now()
+    SystemClock.instant()
 }
 
 fn holder(name: &str) -> Holder {
@@ -58,9 +58,8 @@ fn subscribed() -> (Owned, u64) {
 
 /// Returns the state of a core that owns the bucket at epoch 5 and processes its events from two journals.
 fn active_in_two_logs() -> (Owned, u64, u64) {
-    let mut owned = Owned::default();
-    owned.set_holder(Some(holder("me#1")));
-    let (a, b) = (owned.open_session(A), owned.open_session(B));
+    let (mut owned, a) = subscribed();
+    let b = owned.open_session(B);
     assert_eq!(owned.own(BUCKET, Epoch(5)), []);
     assert_eq!(grant_claims(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
     assert_eq!(grant_claims(&mut owned, B, b), [Action::Begin(B, BUCKET)]);
@@ -77,15 +76,9 @@ fn many_buckets_are_one_claim_for_each_log() {
     let claims = owned.take_pending_claims(A, a);
     assert_eq!(claims.len(), 341);
     assert!(claims.iter().all(|claim| claim.epoch == Some(Epoch(9))));
-    assert_eq!(
-        owned.take_pending_claims(A, a),
-        [],
-        "they are asked already"
-    );
-    assert_eq!(
-        owned.on_claims_answered(A, a, &claims, Some(&[])).len(),
-        341
-    );
+    assert_eq!(owned.take_pending_claims(A, a), [], "asked already");
+    let actions = owned.on_claims_answered(A, a, &claims, Some(&[]));
+    assert_eq!(actions.len(), 341);
     assert_eq!(owned.take_pending_claims(A, a), []);
 }
 
@@ -115,11 +108,7 @@ fn owning_needs_a_holder() {
 fn a_higher_epoch_rises_log_by_log_without_a_pause() {
     let (mut owned, a, b) = active_in_two_logs();
     assert_eq!(owned.own(BUCKET, Epoch(4)), []);
-    assert_eq!(
-        owned.take_pending_claims(A, a),
-        [],
-        "what isn't above is ignored"
-    );
+    assert_eq!(owned.take_pending_claims(A, a), [], "a lower one");
     assert_eq!(owned.own(BUCKET, Epoch(6)), []);
     assert_eq!(grant_claims(&mut owned, A, a), [], "its queues go on");
     assert_eq!(grant_claims(&mut owned, B, b), []);
@@ -142,10 +131,7 @@ fn epoch_raised_during_claim_is_reclaimed() {
 fn a_release_ends_with_the_last_queue_of_all_logs() {
     let (mut owned, ..) = active_in_two_logs();
     let actions = owned.release(BUCKET, Epoch(5), now());
-    assert_eq!(
-        actions,
-        [Action::Drain(A, BUCKET), Action::Drain(B, BUCKET)]
-    );
+    assert_eq!(actions, [A, B].map(|log| Action::Drain(log, BUCKET)));
     assert_eq!(owned.epoch(BUCKET), None, "no effect is started");
     assert_eq!(owned.on_queues_ended(B, BUCKET), [Action::Stop(B, BUCKET)]);
     assert_eq!(notices(&mut owned), []);
@@ -157,11 +143,9 @@ fn a_release_ends_with_the_last_queue_of_all_logs() {
 
 #[test]
 fn unstarted_bucket_is_released_at_once() {
-    let mut owned = Owned::default();
-    owned.set_holder(Some(holder("me#1")));
+    let (mut owned, a) = subscribed();
     assert_eq!(owned.release(BUCKET, Epoch(5), now()), []);
     assert_eq!(notices(&mut owned), [released(5)]);
-    let a = owned.open_session(A);
     owned.own(BUCKET, Epoch(6));
     let claims = owned.take_pending_claims(A, a);
     owned.release(BUCKET, Epoch(6), now());
@@ -176,24 +160,15 @@ fn release_gives_up_on_unreachable_log() {
     let since = now();
     owned.release(BUCKET, Epoch(5), since);
     owned.on_queues_ended(A, BUCKET);
-    let unreachable = |log| log == B;
-    let early = since + Duration::from_millis(999);
-    assert_eq!(
-        owned.expire_releases(early, unreachable),
-        (vec![], BTreeMap::new())
-    );
-    let late = since + Duration::from_secs(1);
-    assert_eq!(
-        owned.expire_releases(late, |_| false),
-        (vec![], BTreeMap::new()),
-        "one that is only slow is waited for"
-    );
-    let given_up = BTreeMap::from([(B, 1)]);
-    let actions = vec![Action::Stop(B, BUCKET)];
-    assert_eq!(
-        owned.expire_releases(late, unreachable),
-        (actions, given_up)
-    );
+    let mut expire = |millis, unreachable| {
+        owned.expire_releases(since + Duration::from_millis(millis), |log| {
+            log == unreachable
+        })
+    };
+    assert_eq!(expire(999, B), Default::default());
+    assert_eq!(expire(1_000, A), Default::default(), "B is only slow");
+    let stop = vec![Action::Stop(B, BUCKET)];
+    assert_eq!(expire(1_000, B), (stop, [(B, 1)].into()));
     assert_eq!(notices(&mut owned), [released(5)]);
     assert!(!owned.is_releasing());
 }
@@ -235,10 +210,8 @@ fn fence_stops_bucket_and_notifies_once() {
     let refused = owned.on_fenced(A, &fenced(BUCKET, 6, "other#1"));
     assert_eq!(refused.actions, [Action::Stop(A, BUCKET)]);
     assert!(refused.is_superseded && !refused.is_unexplained);
-    assert_eq!(
-        owned.on_fenced(A, &fenced(BUCKET, 6, "other#1")).actions,
-        []
-    );
+    let again = owned.on_fenced(A, &fenced(BUCKET, 6, "other#1"));
+    assert_eq!(again.actions, []);
     let refused = owned.on_fenced(B, &fenced(BUCKET, 6, "other#1"));
     assert_eq!(refused.actions, [Action::Stop(B, BUCKET)]);
     assert_eq!(notices(&mut owned), [fenced_notice(6, "other#1")]);
@@ -268,11 +241,7 @@ fn a_claim_that_a_release_overtakes_is_made_again() {
     owned.own(BUCKET, Epoch(9));
     let claims = owned.take_pending_claims(A, a);
     let refused = owned.on_fenced(A, &fenced(BUCKET, 7, "other#1"));
-    assert_eq!(
-        refused.actions,
-        [Action::Stop(A, BUCKET)],
-        "its epoch before is"
-    );
+    assert_eq!(refused.actions, [Action::Stop(A, BUCKET)]);
     assert!(!refused.is_superseded && !refused.is_unexplained);
     // The gateway has carried out the claim, and then the release.
     let actions = owned.on_claims_answered(A, a, &claims, Some(&[]));
@@ -312,11 +281,7 @@ fn newer_status_owner_is_reported_once() {
     assert!(owned.note_stored_owner(BUCKET, Epoch(5), &other));
     assert!(owned.note_stored_owner(BUCKET, Epoch(5), &other));
     assert_eq!(notices(&mut owned), [fenced_notice(5, "other#1")]);
-    assert_eq!(
-        owned.epoch(BUCKET),
-        Some(Epoch(5)),
-        "one status is not the bucket"
-    );
+    assert_eq!(owned.epoch(BUCKET), Some(Epoch(5)), "only one status");
     for epoch in 100..200 {
         owned.note_stored_owner(BUCKET, Epoch(epoch), &other);
     }
@@ -334,42 +299,50 @@ fn outdated_claim_is_given_back() {
     assert_eq!(actions, [Action::Stop(A, BUCKET)]);
     owned.set_holder(Some(holder("me#2")));
     assert_eq!(owned.on_claims_answered(A, a, &claims, Some(&[])), []);
-    assert_eq!(
-        owned.take_pending_claims(A, a),
-        [],
-        "its subscription is over"
-    );
+    assert_eq!(owned.take_pending_claims(A, a), [], "its session is over");
 }
 
 /// Random step of the test, such as a bucket that the core takes over, or a journal's refusal.
 #[derive(Clone, Debug)]
 enum Step {
-    Own(u16, u64),
-    Release(u16),
-    Drop(u16),
+    Own(Bucket, Epoch),
+    Release(Bucket),
+    Drop(Bucket),
     NewHolder,
-    Open(bool),
-    Close(bool),
-    Claim(bool),
-    /// The first (`true`) or second journal answers. 0: the answer is lost; 1: it refuses a bucket; else it agrees.
-    Answer(bool, u8),
-    Refuse(bool, u16, u64),
-    Idle(bool, u16),
+    Open(LogId),
+    Close(LogId),
+    Claim(LogId),
+    Answer(LogId, Answer),
+    Refuse(LogId, Bucket, u64),
+    Idle(LogId, Bucket),
     Send,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Answer {
+    Lost,
+    RefusesFirst,
+    Grants,
+}
+
 fn step() -> impl Strategy<Value = Step> {
-    let log = any::<bool>;
-    let bucket = || 0_u16..3;
+    let log = || select(&[A, B]);
+    let bucket = || (0_u16..3).prop_map(Bucket);
+    let answer = select(&[
+        Answer::Lost,
+        Answer::RefusesFirst,
+        Answer::Grants,
+        Answer::Grants,
+    ]);
     prop_oneof![
-        4 => (bucket(), 1_u64..20).prop_map(|(b, e)| Step::Own(b, e)),
+        4 => (bucket(), 1_u64..20).prop_map(|(b, e)| Step::Own(b, Epoch(e))),
         3 => bucket().prop_map(Step::Release),
         1 => bucket().prop_map(Step::Drop),
         1 => Just(Step::NewHolder),
         2 => log().prop_map(Step::Open),
         1 => log().prop_map(Step::Close),
         4 => log().prop_map(Step::Claim),
-        4 => (log(), 0_u8..4).prop_map(|(l, answer_kind)| Step::Answer(l, answer_kind)),
+        4 => (log(), answer).prop_map(|(l, a)| Step::Answer(l, a)),
         1 => (log(), bucket(), 1_u64..25).prop_map(|(l, b, e)| Step::Refuse(l, b, e)),
         3 => (log(), bucket()).prop_map(|(l, b)| Step::Idle(l, b)),
         2 => Just(Step::Send),
@@ -392,8 +365,8 @@ struct Executor {
 
 impl Executor {
     fn execute(&mut self, actions: Vec<Action>) {
-        for execute in actions {
-            match execute {
+        for action in actions {
+            match action {
                 Action::Begin(log, bucket) => {
                     let before = self.claimed_buckets.insert((log, bucket), false);
                     assert_eq!(before, None, "begun twice");
@@ -409,53 +382,46 @@ impl Executor {
     }
 
     fn send(&mut self) {
-        match self.owned.pop_notice() {
-            Some(Notice::Released { bucket, epoch }) => {
-                assert_eq!(self.releases.remove(&bucket), Some(epoch));
-                let busy = self
-                    .claimed_buckets
-                    .keys()
-                    .any(|(_, claimed)| *claimed == bucket);
-                assert!(!busy, "released while it is worked on");
-            }
-            Some(Notice::Fenced { .. } | Notice::Load(_)) | None => {}
+        if let Some(Notice::Released { bucket, epoch }) = self.owned.pop_notice() {
+            assert_eq!(self.releases.remove(&bucket), Some(epoch));
+            assert!(!self.works_on(bucket), "released while it is worked on");
         }
     }
 
+    fn works_on(&self, bucket: Bucket) -> bool {
+        [A, B]
+            .iter()
+            .any(|log| self.buckets_in(*log).contains(&bucket))
+    }
+
+    fn buckets_in(&self, log: LogId) -> Vec<Bucket> {
+        let keys = self.claimed_buckets.keys();
+        keys.filter_map(|(id, bucket)| (*id == log).then_some(*bucket))
+            .collect()
+    }
+
     fn step(&mut self, step: Step) {
-        let log = |first: bool| if first { A } else { B };
         match step {
             Step::Own(bucket, epoch) => {
-                let (bucket, epoch) = (Bucket(bucket), Epoch(epoch));
                 let releasing = self.releases.remove(&bucket).is_some();
                 let actions = self.owned.own(bucket, epoch);
-                if self.owned.holder().is_some() {
-                    let known = self.epochs.entry(bucket).or_insert(epoch);
-                    *known = if releasing { epoch } else { epoch.max(*known) };
-                }
+                let known = self.epochs.entry(bucket).or_insert(epoch);
+                *known = if releasing { epoch } else { epoch.max(*known) };
                 self.execute(actions);
             }
+            Step::Release(bucket) if self.releases.contains_key(&bucket) => {}
             Step::Release(bucket) => {
-                let bucket = Bucket(bucket);
-                if self.releases.contains_key(&bucket) {
-                    return;
-                }
                 let epoch = self.epochs.remove(&bucket).unwrap_or(Epoch(1));
                 self.releases.insert(bucket, epoch);
                 let actions = self.owned.release(bucket, epoch, now());
                 self.execute(actions);
             }
             Step::Drop(bucket) => {
-                let bucket = Bucket(bucket);
                 self.releases.remove(&bucket);
                 self.epochs.remove(&bucket);
                 let actions = self.owned.drop_bucket(bucket);
                 self.execute(actions);
-                assert!(
-                    self.claimed_buckets
-                        .keys()
-                        .all(|(_, claimed)| *claimed != bucket)
-                );
+                assert!(!self.works_on(bucket));
             }
             Step::NewHolder => {
                 self.incarnations += 1;
@@ -468,36 +434,27 @@ impl Executor {
                 self.execute(actions);
                 assert!(self.claimed_buckets.is_empty());
             }
-            Step::Open(first) => {
-                if !self.sessions.contains_key(&log(first)) {
-                    let session = self.owned.open_session(log(first));
-                    self.sessions.insert(log(first), session);
-                }
+            Step::Open(log) => {
+                let open = || self.owned.open_session(log);
+                self.sessions.entry(log).or_insert_with(open);
             }
-            Step::Close(first) => {
-                let log = log(first);
+            Step::Close(log) => {
                 self.pending_claims.remove(&log);
                 if let Some(session) = self.sessions.remove(&log) {
                     let actions = self.owned.close_session(log, session);
                     self.execute(actions);
-                    assert!(
-                        self.claimed_buckets
-                            .keys()
-                            .all(|(claimed, _)| *claimed != log)
-                    );
+                    assert_eq!(self.buckets_in(log), []);
                 }
             }
-            Step::Claim(first) => self.claim(log(first)),
-            Step::Answer(first, answer_kind) => self.answer(log(first), answer_kind),
-            Step::Refuse(first, bucket, epoch) => {
-                let by = fenced(Bucket(bucket), epoch, "other#1");
-                let refused = self.owned.on_fenced(log(first), &by);
+            Step::Claim(log) => self.claim(log),
+            Step::Answer(log, answer) => self.answer(log, answer),
+            Step::Refuse(log, bucket, epoch) => {
+                let refused = self.owned.on_fenced(log, &fenced(bucket, epoch, "other#1"));
                 self.execute(refused.actions);
             }
-            Step::Idle(first, bucket) => {
-                let key = (log(first), Bucket(bucket));
-                if self.claimed_buckets.get(&key) == Some(&true) {
-                    let actions = self.owned.on_queues_ended(key.0, key.1);
+            Step::Idle(log, bucket) => {
+                if self.claimed_buckets.get(&(log, bucket)) == Some(&true) {
+                    let actions = self.owned.on_queues_ended(log, bucket);
                     self.execute(actions);
                 }
             }
@@ -516,30 +473,24 @@ impl Executor {
         }
     }
 
-    fn answer(&mut self, log: LogId, answer_kind: u8) {
-        let (Some(claims), Some(session)) =
-            (self.pending_claims.remove(&log), self.sessions.get(&log))
-        else {
+    fn answer(&mut self, log: LogId, answer: Answer) {
+        let Some(claims) = self.pending_claims.remove(&log) else {
             return;
         };
-        let refused: Vec<Fenced> = claims
-            .iter()
-            .take(usize::from(answer_kind == 1))
-            .map(|claim| fenced(claim.bucket, claim.epoch.unwrap().0 + 1, "other#1"))
-            .collect();
-        let answer = (answer_kind != 0).then_some(&*refused);
-        let actions = self
-            .owned
-            .on_claims_answered(log, *session, &claims, answer);
+        let first = fenced(claims[0].bucket, claims[0].epoch.unwrap().0 + 1, "other#1");
+        let refused = match answer {
+            Answer::Lost => None,
+            Answer::RefusesFirst => Some(&[first][..]),
+            Answer::Grants => Some(&[][..]),
+        };
+        let (owned, session) = (&mut self.owned, self.sessions[&log]);
+        let actions = owned.on_claims_answered(log, session, &claims, refused);
         self.execute(actions);
     }
 
     /// Lets the journals grant every claim, and lets all work end. Then the release of every bucket must have been
     /// reported, and every owned bucket must be worked on.
     fn settle(mut self) {
-        if self.owned.holder().is_none() {
-            return;
-        }
         for (bucket, epoch) in &mut self.epochs {
             // Above all refusals, so that refused ones are claimed again.
             *epoch = Epoch(100);
@@ -547,41 +498,26 @@ impl Executor {
             assert_eq!(actions, []);
         }
         for log in [A, B] {
-            self.answer(log, 2);
-            self.step(Step::Open(log == A));
+            self.answer(log, Answer::Grants);
+            self.step(Step::Open(log));
             self.claim(log);
-            self.answer(log, 2);
+            self.answer(log, Answer::Grants);
             assert_eq!(self.owned.take_pending_claims(log, self.sessions[&log]), []);
         }
-        let draining: Vec<_> = self
-            .claimed_buckets
-            .iter()
-            .filter(|(_, drains)| **drains)
-            .collect();
-        let draining: Vec<_> = draining.into_iter().map(|(key, _)| *key).collect();
-        for (log, bucket) in draining {
-            let actions = self.owned.on_queues_ended(log, bucket);
-            self.execute(actions);
+        for (log, bucket) in self.claimed_buckets.clone().into_keys() {
+            self.step(Step::Idle(log, bucket));
         }
         while self.owned.has_notice() {
             self.send();
         }
         assert_eq!(self.releases, BTreeMap::new(), "every release is told");
+        let owned: Vec<Bucket> = self.epochs.keys().copied().collect();
         for log in [A, B] {
-            let active: Vec<Bucket> = self
-                .claimed_buckets
-                .keys()
-                .filter(|(claimed, _)| *claimed == log)
-                .map(|(_, bucket)| *bucket)
-                .collect();
-            let owned: Vec<Bucket> = self.epochs.keys().copied().collect();
-            assert_eq!(active, owned);
+            assert_eq!(self.buckets_in(log), owned);
         }
         let tenures = self.owned.tenures();
-        let epochs = tenures
-            .iter()
-            .map(|(bucket, tenure)| (*bucket, tenure.epoch));
-        assert_eq!(epochs.collect::<BTreeMap<_, _>>(), self.epochs);
+        assert!(tenures.keys().eq(&owned));
+        assert!(tenures.values().all(|tenure| tenure.epoch == Epoch(100)));
     }
 }
 

@@ -15,8 +15,7 @@ use super::{Action, Tenure};
 /// Anybody who may edit Ingestors' statuses can write any number of owners into them.
 pub(super) const MAX_RIVALS_REPORTED: usize = 8;
 
-/// Buckets whose events this core processes. `tenures` is a copy of the periods of ownership, for readers that ask
-/// several times a second; it is dropped when a bucket may have changed, which happens every few hours.
+/// Owned buckets. `tenures` is a cache for readers that ask several times a second; every mutable access drops it.
 #[derive(Debug, Default)]
 pub(super) struct Buckets {
     by_bucket: BTreeMap<Bucket, BucketState>,
@@ -39,11 +38,10 @@ impl DerefMut for Buckets {
 }
 
 impl Buckets {
-    /// Returns this core's present period of ownership of each bucket, if it may begin writes for the bucket.
     pub(super) fn tenures(&mut self) -> Arc<BTreeMap<Bucket, Tenure>> {
-        let all = self.by_bucket.iter();
+        let states = self.by_bucket.iter();
         let cached = self.tenures.get_or_insert_with(|| {
-            let tenures = all.filter_map(|(bucket, state)| {
+            let tenures = states.filter_map(|(bucket, state)| {
                 let (epoch, serial) = (state.write_epoch()?, state.serial);
                 Some((*bucket, Tenure { epoch, serial }))
             });
@@ -56,7 +54,6 @@ impl Buckets {
 #[derive(Debug)]
 pub(super) struct BucketState {
     pub(super) epoch: Epoch,
-    /// Serial number of this period in which the core processes the bucket's events. No other period has it.
     pub(super) serial: u64,
     pub(super) releasing: Option<Releasing>,
     pub(super) claims: BTreeMap<LogId, ClaimState>,
@@ -67,14 +64,13 @@ pub(super) struct BucketState {
 pub(super) struct Releasing {
     /// Epoch in the request to release the bucket. The report of the release repeats it.
     pub(super) epoch: Epoch,
-    pub(super) since: Instant,
+    pub(super) started_at: Instant,
 }
 
-/// State of this core's claim to a bucket's events in one journal, from when the core first asks for them.
+/// State of this core's claim to a bucket in one journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ClaimState {
-    /// The journal hasn't answered the claim of the bucket yet. `before` is the epoch of an earlier claim, under
-    /// which the work goes on meanwhile; `None`: there was none.
+    /// No answer yet. Meanwhile the work goes on under the `previous` claim's epoch, if there was one.
     Pending {
         epoch: Epoch,
         previous: Option<Epoch>,
@@ -85,7 +81,6 @@ pub(super) enum ClaimState {
 }
 
 impl ClaimState {
-    /// Returns whether the journal has allowed this core to process the bucket's events.
     pub(super) const fn is_active(self) -> bool {
         match self {
             Self::Accepted(_) => true,
@@ -106,8 +101,7 @@ impl BucketState {
         }
     }
 
-    /// Raises the epoch under which this core owns the bucket, and ignores a lower one. Journals
-    /// that refused the bucket's events are asked again, and rival owners of the bucket are reported again.
+    /// Raises the epoch, and ignores a lower one. Refused claims are made again, and rivals are reported again.
     pub(super) fn raise_epoch(&mut self, epoch: Epoch) {
         if epoch > self.epoch {
             self.epoch = epoch;
@@ -122,19 +116,22 @@ impl BucketState {
             && self.reported_rivals.insert((epoch, holder.clone()))
     }
 
-    /// Returns the epoch under which this core may begin writes for the bucket. `None` while it is
-    /// giving the bucket up, or if a journal has accepted a newer owner.
+    /// Returns the epoch for new writes; `None` during a release, or if a journal has accepted a newer owner.
     pub(super) fn write_epoch(&self) -> Option<Epoch> {
-        let is_refused = self
-            .claims
-            .values()
-            .any(|claim| *claim == ClaimState::Refused);
+        let mut claims = self.claims.values();
+        let is_refused = claims.any(|claim| *claim == ClaimState::Refused);
         (self.releasing.is_none() && !is_refused).then_some(self.epoch)
     }
 
     pub(super) fn stop_actions(self, bucket: Bucket) -> impl Iterator<Item = Action> {
-        self.claims
-            .into_keys()
-            .map(move |log| Action::Stop(log, bucket))
+        let logs = self.claims.into_keys();
+        logs.map(move |log| Action::Stop(log, bucket))
+    }
+
+    pub(super) fn set_claim(&mut self, log: LogId, claim: Option<ClaimState>) {
+        match claim {
+            Some(claim) => self.claims.insert(log, claim),
+            None => self.claims.remove(&log),
+        };
     }
 }

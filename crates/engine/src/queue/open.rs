@@ -13,10 +13,9 @@ pub(super) struct OpenRecord {
     pub(super) accepted_at: Millis,
     /// Digest of the Ingestor's settings under which the event was accepted.
     pub(super) spec: SpecDigest,
-    /// Identity of the request that the event came with. It is recorded when the event is finished, so that a copy
-    /// of the event in another journal isn't counted again.
+    /// Identity of the event's request, by which a copy in another journal is recognised.
     pub(super) delivery: Option<Delivery>,
-    /// Number of Observations to write for the event. `waiting` is how many of these have no result yet.
+    /// Number of the event's items that are written to Observations.
     pub(super) writes: usize,
     pub(super) unfinished_writes: usize,
     pub(super) bytes: usize,

@@ -14,23 +14,19 @@ use base::Position;
 
 use super::{Verdict, Window};
 
-/// Events that were skipped because writes of the same Observation have failed, and the names of the affected
-/// Observations. The journal still has these events.
+/// Events that were left in the journal because writes of their Observations have failed.
 #[derive(Debug, Default)]
 pub(super) struct Skipped {
-    /// Names of the Observations whose writes have failed, so that later events for them were skipped. When one of
-    /// them can be written again, all skipped events are read again.
+    /// Observations whose writes have failed. When one of them is written, all skipped events are read again.
     held_names: HashSet<Arc<str>>,
-    /// Names of Observations whose writes haven't failed, but which get a part of a skipped event, too, since it
-    /// was split. Later events for them are skipped as well, so that each Observation gets its events in order.
+    /// Other Observations that get an item of a skipped event. Their later events are skipped, too, to keep the order.
     affected_names: HashSet<Arc<str>>,
     count: usize,
     first_position: Option<Position>,
 }
 
 impl Skipped {
-    /// Returns whether to skip an event, and counts it if so. An event is skipped if earlier events for one of its
-    /// Observations were skipped after failed writes, since it must not overtake them.
+    /// Returns whether an event must be skipped, since it would overtake a skipped one. If so, records that.
     pub(super) fn skips(&mut self, position: Position, items: &[Verdict]) -> bool {
         if self.first_position.is_none() {
             return false;
@@ -39,13 +35,11 @@ impl Skipped {
             Verdict::Write(item) => Some(item.name.as_str()),
             Verdict::Filtered { .. } | Verdict::Dead(_) => None,
         });
-        let is_skipped =
-            |name: &str| self.held_names.contains(name) || self.affected_names.contains(name);
-        if !names.clone().any(is_skipped) {
+        if !names.clone().any(|name| self.has_name(name)) {
             return false;
         }
         for name in names {
-            if !self.held_names.contains(name) && !self.affected_names.contains(name) {
+            if !self.has_name(name) {
                 self.affected_names.insert(Arc::from(name));
             }
         }
@@ -53,19 +47,20 @@ impl Skipped {
         true
     }
 
+    fn has_name(&self, name: &str) -> bool {
+        self.held_names.contains(name) || self.affected_names.contains(name)
+    }
+
     fn record_skip(&mut self, position: Position) {
         self.count += 1;
-        self.first_position = Some(
-            self.first_position
-                .map_or(position, |first| first.min(position)),
-        );
+        let first = self.first_position.unwrap_or(position);
+        self.first_position = Some(first.min(position));
     }
 }
 
 impl Window {
-    /// Makes room in memory: drops events whose Observations can't be written, as `is_held` says, and leaves them in
-    /// the journal for later. The oldest event of each such Observation stays in memory, and so do split events and
-    /// those before them. Returns whether any event was dropped.
+    /// Makes room in memory: leaves events of held Observations in the journal for later. The oldest event of each
+    /// stays, and so do split events and those before them. Returns whether any event was dropped.
     pub fn pass_over(&mut self, is_held: impl Fn(&str) -> bool) -> bool {
         let before = self.skipped.count;
         let lanes = self.lanes.iter();
@@ -77,23 +72,14 @@ impl Window {
         self.skipped.count > before
     }
 
+    /// Skips a lane's newest events, back to its first one or to one that was split.
     fn drop_lane_tail(&mut self, name: &Arc<str>) {
-        while let Some(lane) = self
-            .lanes
-            .get_mut(name)
-            .filter(|lane| lane.waiting.len() > 1)
+        while let Some(lane) = self.lanes.get_mut(name)
+            && lane.waiting.len() > 1
+            && let Some(position) = lane.waiting.back().map(|last| last.id.record.position)
+            && let Some(record) = self.records.get(&position)
+            && record.writes == 1
         {
-            let Some(last) = lane.waiting.back() else {
-                return;
-            };
-            let position = last.id.record.position;
-            let is_unsplit = self
-                .records
-                .get(&position)
-                .map(|pending| pending.writes == 1);
-            if is_unsplit != Some(true) {
-                return;
-            }
             lane.waiting.pop_back();
             self.remove_record(position);
             self.skipped.record_skip(position);

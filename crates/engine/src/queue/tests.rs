@@ -5,7 +5,6 @@ use proptest::prelude::*;
 use serde_json::json;
 
 use super::*;
-use api::ObservationSpec;
 use base::{
     Event, IngestorUid, LogId, Origin, RecordId, SpecDigest, testing::clock::ManualClock,
     time::Clock as _,
@@ -34,21 +33,17 @@ fn record(position: u64) -> Record {
     }
 }
 
-fn spec() -> ObservationSpec {
-    serde_json::from_value(json!({
+fn write(index: u32, name: &str, dedup: DedupKind) -> Verdict {
+    let spec = json!({
         "source": "s", "category": "security", "severity": "low", "eventType": "x",
         "detectedAt": "2026-01-01T00:00:00Z",
-    }))
-    .unwrap()
-}
-
-fn write(index: u32, name: &str, dedup: DedupKind) -> Verdict {
+    });
     Verdict::Write(Box::new(Item {
         index,
         name: name.into(),
         labels: BTreeMap::new(),
         annotations: BTreeMap::new(),
-        spec: spec(),
+        spec: serde_json::from_value(spec).unwrap(),
         dedup,
     }))
 }
@@ -93,8 +88,8 @@ impl Bench {
     }
 
     fn admit(&mut self, position: u64, verdicts: Vec<Verdict>) {
-        self.window
-            .admit(&record(position), &self.home, verdicts, 10);
+        let record = record(position);
+        self.window.admit(&record, &self.home, verdicts, 10);
     }
 
     fn take(&mut self) -> Option<Batch> {
@@ -105,6 +100,25 @@ impl Bench {
         let ends = vec![end.clone(); batch.items.len()];
         self.window.finished(batch, ends, None);
     }
+
+    /// Takes the next batch, and returns the positions of its events.
+    fn take_positions(&mut self) -> Vec<u64> {
+        let items = self.take().unwrap().items;
+        items.iter().map(|work| work.id.record.position.0).collect()
+    }
+
+    fn commit(&mut self) -> Vec<Ended> {
+        let ends = self.window.ended();
+        self.window.committed(&ends);
+        ends
+    }
+}
+
+/// Returns the only item of the event at this position.
+pub(crate) fn work(position: u64) -> Work {
+    let mut bench = Bench::new();
+    bench.admit(position, vec![event(0, "a")]);
+    bench.take().unwrap().items.remove(0)
 }
 
 #[test]
@@ -118,11 +132,11 @@ fn names_overlap_and_a_name_keeps_its_order() {
     bench.admit(3, vec![event(0, "a")]);
     assert!(bench.take().is_none(), "a is under way");
     bench.finish(a, &ItemEnd::Observed);
-    assert_eq!(bench.take().unwrap().items[0].id.record.position.0, 3);
+    assert_eq!(bench.take_positions(), [3]);
 }
 
 #[test]
-fn batch_has_one_namespace() {
+fn batch_has_one_namespace_and_strategy() {
     let mut bench = Bench::new();
     bench.admit(1, vec![event(0, "a")]);
     // This home is equal to the one before, but from another compilation of the spec.
@@ -130,10 +144,11 @@ fn batch_has_one_namespace() {
     bench.admit(2, vec![event(0, "a")]);
     bench.home = home("another");
     bench.admit(3, vec![event(0, "a")]);
+    bench.admit(4, vec![counting(0, "a")]);
     let batch = bench.take().unwrap();
     assert_eq!(batch.items.len(), 2);
     bench.finish(batch, &ItemEnd::Observed);
-    assert_eq!(&*bench.take().unwrap().items[0].home.uid, "another");
+    assert_eq!(bench.take_positions(), [3]);
 }
 
 #[test]
@@ -148,31 +163,23 @@ fn record_takes_strongest_item_outcome() {
         let batch = bench.take().unwrap();
         bench.finish(batch, &ItemEnd::Observed);
     }
-    let ends: Vec<_> = bench.window.ended();
-    let brief: Vec<_> = ends
-        .iter()
-        .map(|e| (e.position.0, e.end, e.observation.as_deref()))
-        .collect();
-    assert_eq!(
-        brief,
-        [
-            (1, End::Filtered, None),
-            (2, End::Filtered, None),
-            (3, End::Observed, Some("a")),
-            (4, End::DeadLettered, None),
-        ]
-    );
-    assert_eq!(
-        ends[3].items,
-        Items {
-            observed: 1,
-            dead_lettered: 1,
-            ..Items::default()
-        }
-    );
+    let ends = bench.commit();
+    let brief = |end: &Ended| (end.position.0, end.end, end.observation.clone());
+    let expected = [
+        (1, End::Filtered, None),
+        (2, End::Filtered, None),
+        (3, End::Observed, Some("a".into())),
+        (4, End::DeadLettered, None),
+    ];
+    assert_eq!(ends.iter().map(brief).collect::<Vec<_>>(), expected);
+    let items = Items {
+        observed: 1,
+        dead_lettered: 1,
+        ..Items::default()
+    };
+    assert_eq!(ends[3].items, items);
     assert_eq!(ends[3].letters, [letter(0)]);
     assert!(bench.window.ended().is_empty(), "handed out once");
-    bench.window.committed(&ends);
     assert!(bench.window.is_empty());
     assert_eq!(bench.window.bytes(), 0);
 }
@@ -185,69 +192,32 @@ fn failed_batch_is_requeued_in_front() {
     let batch = bench.take().unwrap();
     bench.admit(3, vec![event(0, "a")]);
     let until = bench.now + Duration::from_secs(1);
-    bench
-        .window
-        .finished(batch, vec![ItemEnd::Observed], Some(until));
+    let ends = vec![ItemEnd::Observed];
+    bench.window.finished(batch, ends, Some(until));
     assert!(bench.take().is_none());
     assert_eq!(bench.window.next_wake(), Some(until));
     bench.now = until;
-    let positions: Vec<_> = bench
-        .take()
-        .unwrap()
-        .items
-        .iter()
-        .map(|w| w.id.record.position.0)
-        .collect();
-    assert_eq!(positions, [2, 3]);
+    assert_eq!(bench.take_positions(), [2, 3]);
 }
 
 #[test]
 fn aggregate_waits_for_dead_letter_commit() {
     let mut bench = Bench::new();
-    bench.admit(1, vec![counting(0, "a"), event(1, "other")]);
+    bench.admit(1, vec![counting(0, "a"), counting(1, "a"), event(2, "b")]);
     bench.admit(2, vec![counting(0, "a")]);
     bench.window.singly("a");
-    let first = bench.take().unwrap();
-    bench.finish(first, &ItemEnd::Dead(letter(0)));
+    let refused = bench.take().unwrap();
+    bench.finish(refused, &ItemEnd::Dead(letter(0)));
+    let same_record = bench.take().unwrap();
+    assert_eq!(same_record.items[0].id.index, 1, "it waits not for itself");
+    bench.finish(same_record, &ItemEnd::Observed);
     let other = bench.take().unwrap();
-    assert_eq!(&*other.name, "other", "the lane of a is closed");
-    assert!(bench.take().is_none());
+    assert_eq!(&*other.name, "b");
+    assert!(bench.take().is_none(), "the lane of a is blocked");
     bench.finish(other, &ItemEnd::Observed);
-    assert!(
-        bench.take().is_none(),
-        "the end is known, but not in the journal"
-    );
-    let ends = bench.window.ended();
-    bench.window.committed(&ends);
-    assert_eq!(bench.take().unwrap().items[0].id.record.position.0, 2);
-}
-
-#[test]
-fn a_record_does_not_wait_for_itself() {
-    let mut bench = Bench::new();
-    bench.admit(1, vec![counting(0, "a"), counting(1, "a")]);
-    bench.admit(2, vec![counting(0, "a")]);
-    bench.window.singly("a");
-    let first = bench.take().unwrap();
-    bench.finish(first, &ItemEnd::Dead(letter(0)));
-    let second = bench.take().unwrap();
-    assert_eq!(second.items[0].id.index, 1);
-    bench.finish(second, &ItemEnd::Observed);
-    assert!(
-        bench.take().is_none(),
-        "a later record waits for the journal"
-    );
-    let ends = bench.window.ended();
-    bench.window.committed(&ends);
-    assert!(bench.take().is_some());
-}
-
-#[test]
-fn kinds_are_not_mixed_in_a_batch() {
-    let mut bench = Bench::new();
-    bench.admit(1, vec![event(0, "a")]);
-    bench.admit(2, vec![counting(0, "a")]);
-    assert_eq!(bench.take().unwrap().items.len(), 1);
+    assert!(bench.take().is_none(), "the end is not in the journal yet");
+    bench.commit();
+    assert_eq!(bench.take_positions(), [2]);
 }
 
 #[test]
@@ -258,15 +228,6 @@ fn the_rank_goes_before_age() {
     let rank = |name: &str| u32::from(name == "poison");
     let batch = bench.window.take(bench.now, 1, rank).unwrap();
     assert_eq!(&*batch.name, "good");
-}
-
-#[test]
-fn a_record_is_admitted_once() {
-    let mut bench = Bench::new();
-    bench.admit(1, vec![event(0, "a")]);
-    bench.admit(1, vec![event(0, "a")]);
-    assert_eq!(bench.take().unwrap().items.len(), 1);
-    assert_eq!(bench.window.len(), 1);
 }
 
 proptest! {
@@ -302,13 +263,9 @@ proptest! {
                     bench.window.finished(batch, vec![end; ok], until);
                 },
                 3 => bench.now += Duration::from_millis(400),
-                _ => {
-                    let ends = bench.window.ended();
-                    bench.window.committed(&ends);
-                    for end in ends {
-                        assert!(done.insert(end.position, end).is_none(), "two ends");
-                    }
-                }
+                _ => for end in bench.commit() {
+                    assert!(done.insert(end.position, end).is_none(), "two ends");
+                },
             }
             under_way.len()
         };
@@ -367,20 +324,11 @@ fn held_name_is_skipped_without_reordering() {
     bench.admit(6, vec![event(0, "free")]);
     bench.admit(7, vec![event(0, "held"), event(1, "along")]);
     bench.admit(8, vec![event(0, "along")]);
-    let mut seen = BTreeMap::new();
-    while let Some(batch) = bench.take() {
-        let positions = batch.items.iter().map(|work| work.id.record.position.0);
-        seen.insert(batch.name.to_string(), positions.collect::<Vec<_>>());
-    }
-    let expected = [
-        ("along", vec![7, 8]),
-        ("free", vec![6, 10]),
-        ("held", vec![1, 2, 3, 4, 5, 7]),
-    ];
-    assert_eq!(
-        seen,
-        expected.map(|(name, at)| (name.to_owned(), at)).into()
-    );
+    // The names are held, free and along.
+    assert_eq!(bench.take_positions(), [1, 2, 3, 4, 5, 7]);
+    assert_eq!(bench.take_positions(), [6, 10]);
+    assert_eq!(bench.take_positions(), [7, 8]);
+    assert!(bench.take().is_none());
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! Adds up an Ingestor's events over the journals of all gateways. Gateways that are gone count as they were last
-//! known.
+//! Adds up an Ingestor's events over all journals. Gateways that are gone count as they were last known.
 
 use std::{
     collections::BTreeSet,
@@ -18,8 +17,7 @@ use journal::{Tally, totals};
 const GAUGE_EVERY: Duration = Duration::from_secs(10);
 
 impl Reporter {
-    /// Returns the counts of an Ingestor's events, and the gateways in which its unfinished ones wait. Gateways
-    /// that are gone count as they were last known.
+    /// Returns the counts of an Ingestor's events, and the gateways in which its unfinished ones wait.
     pub(super) fn count_events(
         &self,
         uid: &IngestorUid,
@@ -29,27 +27,25 @@ impl Reporter {
     ) -> (Tally, Vec<Waiting>) {
         let mut tally = Tally::default();
         for log in self.view.logs() {
-            let mut one = log.states.tally(uid);
+            let mut of_log = log.states.tally(uid);
             if !log.queues.is_local() {
-                one.backlog = 0;
+                of_log.backlog = 0;
             }
-            totals::add(&mut tally, &one);
+            totals::add(&mut tally, &of_log);
         }
         let logs = &self.shared.logs;
         let mut backlogs = logs.gateway_backlogs(uid, now);
-        for one in &mut backlogs {
-            // While the write gate was shut no status could be written, so they may not have yet what is known.
-            let open_for = self
-                .gate_shut_at
-                .map(|gate_shut_at| now.saturating_duration_since(gate_shut_at));
-            one.written &= open_for.is_none_or(|open_for| open_for >= WRITTEN);
+        // While the write gate was shut no status could be written, so they may not have yet what is known.
+        let is_lately = |at| now.saturating_duration_since(at) < WRITTEN;
+        if self.gate_shut_at.is_some_and(is_lately) {
+            for backlog in &mut backlogs {
+                backlog.written = false;
+            }
         }
         let stored = ingestor.status.as_ref().map(|status| &status.waiting);
         let stored = stored.map_or(&[][..], Vec::as_slice);
         let waiting = waiting(&backlogs, stored, logs.uptime(now), wall);
-        let events = waiting
-            .iter()
-            .map(|one| u64::try_from(one.events).unwrap_or(0));
+        let events = waiting.iter().flat_map(|entry| u64::try_from(entry.events));
         tally.backlog = events.fold(tally.backlog, u64::saturating_add);
         (tally, waiting)
     }
@@ -72,25 +68,22 @@ impl Reporter {
 
     /// Updates the metric of events in unreachable gateways. It covers all cores, since each sees every status.
     pub(super) fn update_missing_gauge(&mut self, now: Instant) {
-        let (labelled, updated_at) = &mut self.missing;
-        if updated_at
-            .is_some_and(|updated_at| now.saturating_duration_since(updated_at) < GAUGE_EVERY)
-        {
+        let is_fresh = |at| now.saturating_duration_since(at) < GAUGE_EVERY;
+        if self.missing_updated_at.is_some_and(is_fresh) {
             return;
         }
-        *updated_at = Some(now);
+        self.missing_updated_at = Some(now);
         let gauge = &self.shared.metrics.missing;
-        let missing = self.shared.missing_gateways();
-        for gateway in &missing {
-            gauge
-                .with_label_values(&[gateway.gateway.as_str()])
-                .set(gateway.events);
+        let mut names = BTreeSet::new();
+        for missing in self.shared.missing_gateways() {
+            let series = gauge.with_label_values(&[missing.gateway.as_str()]);
+            series.set(missing.events);
+            names.insert(missing.gateway);
         }
-        let names: BTreeSet<String> = missing.into_iter().map(|gateway| gateway.gateway).collect();
-        for returned in labelled.difference(&names) {
+        for returned in self.missing_gateways.difference(&names) {
             // An error says that there is no such series.
             gauge.remove_label_values(&[returned.as_str()]).ok();
         }
-        *labelled = names;
+        self.missing_gateways = names;
     }
 }

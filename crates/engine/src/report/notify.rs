@@ -8,15 +8,15 @@ use ops::kube::failure::Failure;
 impl Reporter {
     /// Creates a Kubernetes Event for an Ingestor whose requests were refused for a new reason.
     pub(super) async fn warn_of_refusals(&self, pending: &PendingWrite) {
-        let before = pending.ingestor.status.as_ref();
-        let before = before.map(|status| status.refused_requests.as_slice());
-        if let Some(note) =
-            new_refusals_note(before.unwrap_or_default(), &pending.status.refused_requests)
-        {
-            let created = self
-                .events
-                .warn(&pending.ingestor, "RequestsRefused", "Serve", note);
-            created.await;
+        let PendingWrite {
+            ingestor, status, ..
+        } = pending;
+        let before = ingestor.status.as_ref();
+        let before = before.map_or(&[][..], |status| &status.refused_requests);
+        if let Some(note) = new_refusals_note(before, &status.refused_requests) {
+            self.events
+                .warn(ingestor, "RequestsRefused", "Serve", note)
+                .await;
         }
     }
 

@@ -9,7 +9,6 @@ use base::{Millis, SpecDigest};
 use journal::facts::Facts;
 use pacing::account::{Ledger, RecentFailure};
 
-/// Last dead letter and last failed expression of an Ingestor, if its status still reports them.
 #[derive(Debug, Default)]
 pub(super) struct Recent {
     pub(super) letter: Option<(Millis, String)>,
@@ -19,6 +18,7 @@ pub(super) struct Recent {
 }
 
 impl Recent {
+    /// Selects the failures that are recent, and that happened under the spec that is in force.
     pub(super) fn from_ledger(
         ledger: &Ledger,
         shared: &Shared,
@@ -26,34 +26,27 @@ impl Recent {
         facts: Option<&Facts>,
         now: Millis,
     ) -> Self {
-        let is_recent =
-            |failure: &&RecentFailure| now.0.saturating_sub(failure.at_and_why.0.0) < RECENT_MS;
-        let [letter, expression] =
-            [&ledger.letter, &ledger.expression].map(|failure| failure.as_ref().filter(is_recent));
-        if letter.is_none() && expression.is_none() {
-            return Self::default();
-        }
-        let current = digest_in_force(shared, ingestor, facts);
-        let is_current = |failure: &&RecentFailure| {
-            let specs = failure.spec.zip(current);
-            specs.is_none_or(|(failed_spec, current)| failed_spec == current)
+        let expires_in =
+            |(at, _): &(Millis, String)| Millis(at.0.saturating_add(RECENT_MS)).since(now);
+        let to_report = |failure: &Option<RecentFailure>| {
+            let RecentFailure { at_and_why, spec } = failure.as_ref()?;
+            if expires_in(at_and_why).is_zero() {
+                return None;
+            }
+            let digests = spec.zip(digest_in_force(shared, ingestor, facts));
+            let is_current = digests.is_none_or(|(failed, current)| failed == current);
+            is_current.then(|| at_and_why.clone())
         };
-        let [letter, expression] = [letter, expression].map(|failure| failure.filter(is_current));
-        let failures = [letter, expression].into_iter().flatten();
-        let remaining = failures
-            .map(|failure| Millis(failure.at_and_why.0.0.saturating_add(RECENT_MS)).since(now));
-        let at_and_why =
-            |failure: Option<&RecentFailure>| failure.map(|failure| failure.at_and_why.clone());
+        let (letter, expression) = (to_report(&ledger.letter), to_report(&ledger.expression));
         Self {
-            expires_in: remaining.min(),
-            letter: at_and_why(letter),
-            expression: at_and_why(expression),
+            expires_in: letter.iter().chain(&expression).map(expires_in).min(),
+            letter,
+            expression,
         }
     }
 }
 
-/// Returns the digest of the settings under which the Ingestor's new events are accepted; `None`: the gateway
-/// hasn't taken over the Ingestor's current generation yet.
+/// Returns the digest of the spec under which new events are accepted; `None`: no gateway has this generation yet.
 fn digest_in_force(
     shared: &Shared,
     ingestor: &Ingestor,

@@ -38,49 +38,35 @@ pub(super) enum Schedule {
 }
 
 impl WriteQueue {
-    /// Marks an Ingestor's status to be checked, since something may have changed.
     pub(super) fn mark_stale(&mut self, uid: IngestorUid) {
         self.stale.insert(uid);
     }
 
-    /// Returns the Ingestors whose status is to be checked now. The caller passes each to [`WriteQueue::schedule`] after
-    /// that.
+    /// Returns the Ingestors whose status is to be checked now. The caller then passes each to [`Self::schedule`].
     pub(super) fn take_stale(&mut self, now: Instant) -> BTreeSet<IngestorUid> {
         let mut stale = std::mem::take(&mut self.stale);
-        while self.later.first().is_some_and(|(at, _)| *at <= now) {
-            if let Some((_, uid)) = self.later.pop_first() {
-                self.schedules.remove(&uid);
-                stale.insert(uid);
-            }
+        while self.later.first().is_some_and(|(at, _)| *at <= now)
+            && let Some((_, uid)) = self.later.pop_first()
+        {
+            self.schedules.remove(&uid);
+            stale.insert(uid);
         }
         stale
     }
 
-    /// Schedules when the status of an Ingestor is written or checked next. If `schedule` is `None`, nothing happens
-    /// until something changes.
+    /// Replaces the schedule of an Ingestor's status. With `None`, nothing happens until something changes.
     pub(super) fn schedule(&mut self, uid: &IngestorUid, schedule: Option<Schedule>) {
         match self.schedules.remove(uid) {
-            Some(Schedule::Due(change, attempted_at)) => {
-                self.due
-                    .remove(&(Reverse(change), attempted_at, uid.clone()));
-            }
-            Some(Schedule::Later(at)) => {
-                self.later.remove(&(at, uid.clone()));
-            }
-            None => {}
-        }
+            Some(Schedule::Due(change, at)) => self.due.remove(&(Reverse(change), at, uid.clone())),
+            Some(Schedule::Later(at)) => self.later.remove(&(at, uid.clone())),
+            None => false,
+        };
+        let Some(schedule) = schedule else { return };
         match schedule {
-            Some(Schedule::Due(change, attempted_at)) => {
-                self.due
-                    .insert((Reverse(change), attempted_at, uid.clone()));
-            }
-            Some(Schedule::Later(at)) => {
-                self.later.insert((at, uid.clone()));
-            }
-            None => return,
-        }
-        self.schedules
-            .extend(schedule.map(|schedule| (uid.clone(), schedule)));
+            Schedule::Due(change, at) => self.due.insert((Reverse(change), at, uid.clone())),
+            Schedule::Later(at) => self.later.insert((at, uid.clone())),
+        };
+        self.schedules.insert(uid.clone(), schedule);
     }
 
     /// Returns the Ingestor whose status is to be written next, and removes it from the schedule.
@@ -111,7 +97,7 @@ mod tests {
         for _ in 0..20_000 {
             let uid = IngestorUid(random.random_range(0..30_u8).to_string().into());
             let mut some = || began + Duration::from_secs(random.random_range(0..2_000));
-            let (at, attempted_at) = (some(), Some(some()));
+            let (at, tried) = (some(), Some(some()));
             match random.random_range(0..6_u8) {
                 0 => {
                     queue.schedule(&uid, None);
@@ -120,11 +106,8 @@ mod tests {
                 kind @ 1..4 => {
                     let schedule = match kind {
                         1 => Schedule::Later(at),
-                        2 => Schedule::Due(StatusChange::Counters, attempted_at),
-                        _ => Schedule::Due(
-                            StatusChange::Conditions,
-                            attempted_at.filter(|_| at > now),
-                        ),
+                        2 => Schedule::Due(StatusChange::Counters, tried),
+                        _ => Schedule::Due(StatusChange::Conditions, tried.filter(|_| at > now)),
                     };
                     queue.schedule(&uid, Some(schedule));
                     schedules.insert(uid, schedule);
@@ -133,9 +116,7 @@ mod tests {
                     let due = schedules
                         .iter()
                         .filter_map(|(uid, schedule)| match schedule {
-                            Schedule::Due(change, attempted_at) => {
-                                Some((Reverse(*change), *attempted_at, uid))
-                            }
+                            Schedule::Due(change, tried) => Some((Reverse(*change), *tried, uid)),
                             Schedule::Later(_) => None,
                         });
                     let next = due.min().map(|(_, _, uid)| uid.clone());

@@ -1,5 +1,4 @@
-//! Finds the Ingestors whose statuses this core may have to write, since something in them has changed or the core
-//! has taken over their buckets (shards).
+//! Finds the Ingestors whose statuses may have to be written: they have changed, or this core has taken them over.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -20,35 +19,16 @@ pub(super) struct View {
     tenures: Arc<BTreeMap<Bucket, Tenure>>,
     /// The gateways' journals, each with how far this core has read the changes of event counts and endpoints.
     logs: Vec<(Arc<Log>, NewsCursor)>,
-    /// True if this core has the event counts of every gateway, but for those unreachable for two minutes or more.
     has_all_counts: bool,
     /// Since when gateways accept events without a break, as far as this core knows; `None`: none does.
     served_since: Option<Instant>,
-    /// How long each gateway has been unreachable, from 0 (less than 30 seconds) to 3 (five minutes or more).
+    /// A change of these affects the status of every Ingestor.
     outage_stages: Vec<(Option<LogId>, u8)>,
     ingestor_cursor: Cursor,
-    /// Ingestors whose events are being processed. Their statuses are always checked, since nothing announces that
-    /// an Observation couldn't be written.
+    /// Ingestors whose queues run. Their statuses are always checked, since nothing announces a failed write.
     active_uids: BTreeSet<IngestorUid>,
-    backlog: Backlog,
-}
-
-/// Unfinished events in the owned buckets, by Ingestor.
-#[derive(Debug, Default)]
-struct Backlog {
-    by_uid: HashMap<IngestorUid, u64>,
-    sum: u64,
-}
-
-impl Backlog {
-    fn set(&mut self, uid: &IngestorUid, events: u64) {
-        let before = if events == 0 {
-            self.by_uid.remove(uid)
-        } else {
-            self.by_uid.insert(uid.clone(), events)
-        };
-        self.sum = self.sum.saturating_sub(before.unwrap_or(0)) + events;
-    }
+    /// Number of unfinished events of each owned Ingestor that has any.
+    backlogs: HashMap<IngestorUid, u64>,
 }
 
 impl View {
@@ -60,17 +40,15 @@ impl View {
         now: Instant,
         tracked: impl Iterator<Item = &'a IngestorUid>,
     ) -> BTreeSet<IngestorUid> {
-        let (holder, tenures) = shared.tenures();
+        let (holder, tenures) = {
+            let mut owned = shared.owned.lock();
+            (owned.holder().cloned(), owned.tenures())
+        };
         let (mut changed, mut is_all_stale) = (BTreeSet::new(), self.holder != holder);
         let mut stale_buckets = BTreeSet::new();
         if !Arc::ptr_eq(&self.tenures, &tenures) {
-            for (bucket, tenure) in &*tenures {
-                if self.tenures.get(bucket) != Some(tenure) {
-                    stale_buckets.insert(*bucket);
-                }
-            }
-            let lost = self.tenures.keys().filter(|it| !tenures.contains_key(it));
-            stale_buckets.extend(lost);
+            let differs = |bucket: &&Bucket| self.tenures.get(bucket) != tenures.get(bucket);
+            stale_buckets.extend(self.tenures.keys().chain(tenures.keys()).filter(differs));
         }
         (self.holder, self.tenures) = (holder, tenures);
 
@@ -120,8 +98,7 @@ impl View {
         changed
     }
 
-    /// Updates the list of gateways' journals. Returns true if it has changed, or if a journal was reached for the
-    /// first time.
+    /// Updates the list of journals. Returns whether the list, or [`Self::has_all_counts`], has changed.
     fn update_logs(&mut self, logs: Vec<Arc<Log>>, now: Instant) -> bool {
         let is_known = |log: &Arc<Log>| log.has_answered() || log.is_missing(now);
         let has_all_counts = logs.iter().all(is_known);
@@ -131,26 +108,25 @@ impl View {
             let unread = |log| (log, NewsCursor::default());
             self.logs = logs.into_iter().map(unread).collect();
         }
-        std::mem::replace(&mut self.has_all_counts, has_all_counts) != has_all_counts
-            || !is_same_list
+        let had_all_counts = std::mem::replace(&mut self.has_all_counts, has_all_counts);
+        had_all_counts != has_all_counts || !is_same_list
     }
 
     fn count_all(&mut self, shared: &Shared, now: Instant) {
-        self.backlog = Backlog::default();
-        let mut events: HashMap<IngestorUid, u64> = HashMap::new();
+        self.backlogs.clear();
         for (uid, backlog) in shared.logs.backlogs(now) {
             if self.tenures.contains_key(&Bucket::of(&uid)) {
-                *events.entry(uid).or_default() += backlog;
+                *self.backlogs.entry(uid).or_default() += backlog;
             }
-        }
-        for (uid, events) in events {
-            self.backlog.set(&uid, events);
         }
     }
 
     fn recount(&mut self, shared: &Shared, uid: &IngestorUid, now: Instant) {
         if self.tenures.contains_key(&Bucket::of(uid)) {
-            self.backlog.set(uid, shared.logs.backlog(uid, now));
+            match shared.logs.backlog(uid, now) {
+                0 => self.backlogs.remove(uid),
+                events => self.backlogs.insert(uid.clone(), events),
+            };
         }
     }
 
@@ -167,14 +143,12 @@ impl View {
         self.logs.iter().map(|(log, _)| log)
     }
 
-    /// Returns whether this core has the event counts of every gateway, so that their sums are complete. It needs
-    /// none of gateways that have been unreachable for two minutes or more.
+    /// Returns whether this core has the event counts of every gateway, except those that count as missing.
     pub(super) const fn has_all_counts(&self) -> bool {
         self.has_all_counts
     }
 
-    /// Returns how long gateways have accepted events without a break. `None`: this core may not know the last
-    /// events of one of them.
+    /// Returns how long gateways have accepted events without a break; `None`: the last events of one may be unknown.
     pub(super) fn served_for(&self, shared: &Shared, now: Instant) -> Option<Duration> {
         let since = self.served_since?;
         let is_known = self.has_all_counts && !shared.logs.is_any_lost(now);
@@ -182,16 +156,14 @@ impl View {
     }
 
     /// Returns the number of unfinished events in the owned buckets.
-    pub(super) const fn backlog(&self) -> u64 {
-        self.backlog.sum
+    pub(super) fn backlog(&self) -> u64 {
+        self.backlogs.values().sum()
     }
 
-    /// Returns the number of unfinished events of one Ingestor.
     pub(super) fn backlog_of(&self, uid: &IngestorUid) -> u64 {
-        self.backlog.by_uid.get(uid).copied().unwrap_or_default()
+        self.backlogs.get(uid).copied().unwrap_or_default()
     }
 
-    /// Returns the Ingestors whose events are being processed.
     pub(super) const fn active_uids(&self) -> &BTreeSet<IngestorUid> {
         &self.active_uids
     }

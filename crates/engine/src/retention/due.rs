@@ -1,5 +1,4 @@
-//! Decides whether an Observation's TTL has expired, and whether a journal may still need the Observation. It does
-//! no I/O.
+//! Decides whether an Observation's TTL has expired, and whether a journal may still need it. It does no I/O.
 
 use api::{
     annotations::{INGESTOR_UID, RECORD, WINDOW_END},
@@ -9,9 +8,8 @@ use base::{LogId, Millis, Position, RecordId};
 use controllers::conditions::parse_time;
 use resources::observations::Aging;
 
-/// Time after the end of an Observation's deduplication window, in milliseconds, from which no journal gets an
-/// event of that window any more. The window counts the time when a gateway accepted the event: it stores the event
-/// a little later, and its clock may be late. Each of these delays is shorter than this.
+/// Time after the end of a deduplication window from which no journal gets an event of it any more. A gateway stores an
+/// event a little after it accepts it, and its clock may be late, each by less than this.
 const SETTLING_MS: i64 = 60_000;
 
 /// Decision on the removal of an Observation.
@@ -46,10 +44,8 @@ pub fn due(object: &Aging, now: Millis) -> Due {
         return Due::No;
     };
     let age = now.0.saturating_sub(created.0.as_millisecond());
-    if age < i64::from(ttl).saturating_mul(1_000) || meta.deletion_timestamp.is_some() {
-        return Due::No;
-    }
-    if window_is_open(object, now) {
+    let is_young = age < i64::from(ttl).saturating_mul(1_000);
+    if is_young || meta.deletion_timestamp.is_some() || window_is_open(object, now) {
         return Due::No;
     }
     let window_end = annotation(object, WINDOW_END).and_then(parse_time);
@@ -81,11 +77,8 @@ fn annotation<'a>(object: &'a Aging, name: &str) -> Option<&'a str> {
 fn parse_record(text: &str) -> Option<RecordId> {
     let mut parts = text.split('/');
     let log = parse_log(parts.next()?)?;
-    let position = parts.next()?.parse().ok()?;
-    Some(RecordId {
-        log,
-        position: Position(position),
-    })
+    let position = Position(parts.next()?.parse().ok()?);
+    Some(RecordId { log, position })
 }
 
 fn parse_log(text: &str) -> Option<LogId> {

@@ -10,12 +10,10 @@ use api::ingestor::{REFUSALS, REFUSED_MESSAGE, RefusedRequests};
 use base::Millis;
 use journal::facts::RefusedRequests as GatewayRefusals;
 
-/// How long an Ingestor's status shows that requests were refused, in seconds after the last one with the same
-/// reason. After a weekend it is still there.
+/// How long a reason stays in the status after its last request. After a weekend it is still there.
 const SHOWN_FOR_SECS: i64 = 7 * 86_400;
 
-/// After this many seconds without a refused request for a reason, the next one causes another Kubernetes Event.
-/// API servers keep Events for an hour.
+/// After this time without a request, a reason causes another Kubernetes Event. API servers keep Events for an hour.
 const EVENT_AGAIN_SECS: i64 = 3_600;
 
 /// Longest note of a Kubernetes Event, in characters; API servers take 1,024 bytes.
@@ -23,37 +21,33 @@ const MAX_NOTE_CHARS: usize = 500;
 
 /// Returns the new list of refused requests, made from the reports of gateways (`reported`) and the stored list
 /// (`before`). Unless every gateway was heard (`is_complete`), no count falls.
-#[must_use]
 pub(super) fn merge_refusals(
     reported: &[GatewayRefusals],
     before: &[RefusedRequests],
     is_complete: bool,
     now: Millis,
 ) -> Vec<RefusedRequests> {
-    let stored = |reason: &str| before.iter().find(|stored| stored.reason == reason);
-    let mut entries: Vec<_> = reported
-        .iter()
-        .map(|reported| {
-            let entry = to_status_entry(reported);
-            match stored(&entry.reason) {
-                Some(stored) if !is_complete => RefusedRequests {
-                    count: entry.count.max(stored.count),
-                    ..with_latest_request(entry, stored)
-                },
-                Some(stored) => with_latest_request(entry, stored),
-                None => entry,
-            }
-        })
-        .collect();
-    let is_reported =
-        |stored: &&RefusedRequests| reported.iter().any(|one| one.reason == stored.reason);
-    let remembered = before.iter().filter(|stored| !is_reported(stored));
+    let mut entries: Vec<_> = reported.iter().map(to_status_entry).collect();
+    for entry in &mut entries {
+        let Some(stored) = before.iter().find(|stored| stored.reason == entry.reason) else {
+            continue;
+        };
+        let count = entry.count.max(if is_complete { 0 } else { stored.count });
+        // The gateway that refused the last request may be gone.
+        if unix_seconds(&stored.last_time) > unix_seconds(&entry.last_time) {
+            entry.clone_from(stored);
+        }
+        entry.count = count;
+    }
+    let is_reported = |reason: &str| reported.iter().any(|entry| entry.reason == reason);
+    let remembered = before.iter().filter(|stored| !is_reported(&stored.reason));
     entries.extend(remembered.map(|stored| RefusedRequests {
         count: if is_complete { 0 } else { stored.count },
         ..stored.clone()
     }));
     let now_secs = now.0.div_euclid(1_000);
-    entries.retain(|one| now_secs.saturating_sub(unix_seconds(&one.last_time)) < SHOWN_FOR_SECS);
+    entries
+        .retain(|entry| now_secs.saturating_sub(unix_seconds(&entry.last_time)) < SHOWN_FOR_SECS);
     // All times have one form, so that they sort as texts.
     entries.sort_by(|a, b| (&b.last_time, &a.reason).cmp(&(&a.last_time, &b.reason)));
     entries.truncate(REFUSALS);
@@ -62,25 +56,19 @@ pub(super) fn merge_refusals(
 
 /// Returns the text of a Kubernetes Event about refused requests; `None`: there is nothing new. It lists the
 /// reasons for which requests are refused now but weren't in the hour before, and describes the last request.
-#[must_use]
 pub(crate) fn new_refusals_note(
     before: &[RefusedRequests],
     after: &[RefusedRequests],
 ) -> Option<String> {
     let is_new = |entry: &&RefusedRequests| {
         let stored = before.iter().find(|stored| stored.reason == entry.reason);
-        let gap = |stored: &RefusedRequests| {
-            unix_seconds(&entry.last_time) - unix_seconds(&stored.last_time)
-        };
-        entry.count > 0 && stored.is_none_or(|stored| gap(stored) >= EVENT_AGAIN_SECS)
+        let last_at = unix_seconds(&entry.last_time);
+        let gap = stored.map(|stored| last_at - unix_seconds(&stored.last_time));
+        entry.count > 0 && gap.is_none_or(|gap| gap >= EVENT_AGAIN_SECS)
     };
     let new: Vec<_> = after.iter().filter(is_new).collect();
-    let RefusedRequests {
-        message,
-        client,
-        request_id,
-        ..
-    } = new.first()?;
+    let latest = new.first()?;
+    let (message, client, request_id) = (&latest.message, &latest.client, &latest.request_id);
     let reasons: Vec<_> = new.iter().map(|entry| entry.reason.as_str()).collect();
     let reasons = reasons.join(", ");
     let note = format!(
@@ -103,18 +91,6 @@ fn to_status_entry(reported: &GatewayRefusals) -> RefusedRequests {
 /// Cuts a text to `max_chars` characters. A gateway of another release may write longer texts than the CRD allows.
 fn truncate_chars(text: &str, max_chars: usize) -> String {
     text.chars().take(max_chars).collect()
-}
-
-/// Returns the entry about requests refused for one reason: the count from the gateways (`entry`), and the last
-/// request from them, or from the status (`stored`) if that is later because the gateway that refused it is gone.
-fn with_latest_request(entry: RefusedRequests, stored: &RefusedRequests) -> RefusedRequests {
-    if unix_seconds(&stored.last_time) <= unix_seconds(&entry.last_time) {
-        return entry;
-    }
-    RefusedRequests {
-        count: entry.count,
-        ..stored.clone()
-    }
 }
 
 fn unix_seconds(time: &str) -> i64 {
@@ -166,29 +142,16 @@ mod tests {
         let now = Millis(0);
         let status = |all: &[GatewayRefusals]| merge_refusals(all, &[], true, now);
         let first = status(&[reported("stale", 1, 100)]);
-        let stored = new_refusals_note(&[], &first).unwrap();
+        let note = new_refusals_note(&[], &first).unwrap();
+        let expected = "refused (stale). The last one came from 192.0.2.1";
         assert!(
-            stored.contains("refused (stale). The last one came from 192.0.2.1"),
-            "{stored}"
+            note.contains(expected) && note.contains("id-100: no"),
+            "{note}"
         );
-        assert!(stored.contains("id-100: no"), "{stored}");
-        assert_eq!(
-            new_refusals_note(&first, &status(&[reported("stale", 9, 200)])),
-            None
-        );
-        assert!(
-            new_refusals_note(
-                &first,
-                &status(&[reported("stale", 9, 100 + EVENT_AGAIN_SECS)])
-            )
-            .is_some()
-        );
-        let other = status(&[reported("stale", 1, 100), reported("media_type", 1, 101)]);
-        assert!(
-            new_refusals_note(&first, &other)
-                .unwrap()
-                .contains("media_type")
-        );
+        let next_note = |reason, at| new_refusals_note(&first, &status(&[reported(reason, 9, at)]));
+        assert_eq!(next_note("stale", 200), None);
+        assert!(next_note("stale", 100 + EVENT_AGAIN_SECS).is_some());
+        assert!(next_note("media_type", 101).unwrap().contains("media_type"));
     }
 
     #[test]

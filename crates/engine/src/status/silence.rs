@@ -37,9 +37,8 @@ pub(super) fn silent_condition(
         Some(before) => {
             let since = quiet_since(before, last_event);
             let is_grace_over = |served_for: Duration| served_for >= interval.min(OUTAGE_GRACE);
-            if overdue_at(since, interval) <= inputs.now
-                && inputs.served_for.is_some_and(is_grace_over)
-            {
+            let is_overdue = overdue_at(since, interval) <= inputs.now;
+            if is_overdue && inputs.served_for.is_some_and(is_grace_over) {
                 let every = duration::format(interval);
                 let message = format!("no event since {since}, and one is expected every {every}");
                 return Some(condition_true(Reason::EventOverdue, message));
@@ -60,12 +59,8 @@ pub(crate) fn silence_recheck_after(
     let interval = expected_every(ingestor)?;
     let silent = find_silent(status).filter(|silent| silent.status == "False")?;
     let since = quiet_since(silent, status.last_event_time.as_deref());
-    let remaining = overdue_at(since, interval).since(now);
-    Some(if remaining.is_zero() {
-        RECHECK_AFTER
-    } else {
-        remaining
-    })
+    let wait = overdue_at(since, interval).since(now);
+    Some(if wait.is_zero() { RECHECK_AFTER } else { wait })
 }
 
 /// Returns an id and the `spec` of the Observation that has to exist before `new` becomes the Ingestor's status.
@@ -76,12 +71,8 @@ pub(crate) fn silence_notification(
     now: Millis,
 ) -> Option<(String, Value)> {
     let is_silent = |silent: &&Condition| silent.status == "True";
-    let before = ingestor
-        .status
-        .as_ref()
-        .and_then(find_silent)
-        .filter(is_silent);
-    let (id, ended, text) = match (before, find_silent(new)) {
+    let before = ingestor.status.as_ref().and_then(find_silent);
+    let (id, ended, text) = match (before.filter(is_silent), find_silent(new)) {
         (None, Some(after)) if is_silent(&after) => {
             (after.message.clone(), false, after.message.clone())
         }
@@ -138,12 +129,10 @@ fn overdue_at(since: Timestamp, interval: Duration) -> Millis {
 mod tests {
     use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
-    use super::{
-        super::{
-            project,
-            tests::{ingestor, inputs},
-        },
-        *,
+    use super::*;
+    use crate::status::{
+        project,
+        tests::{ingestor, inputs},
     };
     use journal::Tally;
 
@@ -152,7 +141,7 @@ mod tests {
     /// An Ingestor that expects an event each hour, its status, and what people were told.
     struct Backup {
         ingestor: Ingestor,
-        last_event: Option<Millis>,
+        tally: Tally,
         /// Id of each Observation, and whether it says that the silence is over.
         notified: Vec<(String, bool)>,
     }
@@ -161,7 +150,7 @@ mod tests {
         fn new() -> Self {
             Self {
                 ingestor: ingestor(&json!({ "silentAfter": "1h" })),
-                last_event: None,
+                tally: Tally::default(),
                 notified: Vec::new(),
             }
         }
@@ -169,10 +158,7 @@ mod tests {
         /// Lets a core look at the Ingestor. If `crashes`, the core ends before it writes the status.
         fn reconcile(&mut self, now: i64, served_for: Option<i64>, crashes: bool) {
             let status = project(&StatusInputs {
-                tally: Tally {
-                    last_accepted_at: self.last_event,
-                    ..Tally::default()
-                },
+                tally: self.tally,
                 served_for: served_for.map(|millis| Duration::from_millis(millis.unsigned_abs())),
                 now: Millis(now),
                 ..inputs(&self.ingestor, None)
@@ -202,14 +188,9 @@ mod tests {
         let mut backup = Backup::new();
         assert_eq!(backup.watch(0, 60), 0, "a new one has the whole time");
         assert_eq!(backup.watch(61, 200), 1);
-        assert_eq!(
-            backup.notified[0],
-            (
-                "no event since 1970-01-01T00:00:00Z, and one is expected every 1h".to_owned(),
-                false
-            )
-        );
-        backup.last_event = Some(Millis(200 * MINUTE));
+        let id = "no event since 1970-01-01T00:00:00Z, and one is expected every 1h";
+        assert_eq!(backup.notified[0], (id.to_owned(), false));
+        backup.tally.last_accepted_at = Some(Millis(200 * MINUTE));
         assert_eq!(backup.watch(201, 261), 2);
         assert!(backup.notified[1].1);
         assert_eq!(backup.watch(262, 263), 3);
@@ -256,7 +237,7 @@ mod tests {
                 backup.reconcile(now, Some(100 * MINUTE), false);
                 silences += 1;
                 assert_eq!(backup.notified.len(), 2 * silences - 1);
-                backup.last_event = Some(Millis(now));
+                backup.tally.last_accepted_at = Some(Millis(now));
                 now += MINUTE;
                 backup.reconcile(now, Some(100 * MINUTE), false);
             }

@@ -22,19 +22,15 @@ use controllers::{
 };
 use journal::facts::Refusal;
 
-/// Returns how far the objects or logs that the Ingestor follows were read. Before this core has a report of that,
-/// the status keeps what it says.
+/// Returns how far the source was read. Until this core has a report of that, the status keeps what it says.
 pub(super) fn source_progress(inputs: &StatusInputs<'_>) -> Option<Followed> {
     inputs.ingestor.spec.source.inside()?;
     let before = inputs.ingestor.status.as_ref();
-    let before = || before.and_then(|status| status.source.clone());
-    inputs
-        .source
-        .map_or_else(before, |state| Some(state.followed.clone()))
+    let reported = inputs.source.map(|state| &state.followed);
+    reported.or_else(|| before?.source.as_ref()).cloned()
 }
 
-/// Returns whether this status is the first that says from where to go on reading the objects or logs that the
-/// Ingestor follows. From then on no change is missed.
+/// Returns whether `after` is the first position from which the source can resume. From then on no change is missed.
 pub(super) fn has_begun(before: Option<&Followed>, after: Option<&Followed>) -> bool {
     let has_position = |followed: &Followed| {
         followed.version.is_some() || followed.list.is_some() || followed.lines.is_some()
@@ -45,8 +41,7 @@ pub(super) fn has_begun(before: Option<&Followed>, after: Option<&Followed>) -> 
     before.is_none_or(|before| before.of != after.of || !has_position(before))
 }
 
-/// Returns the condition `Ready` of the Ingestor's status, if it is to stay as it is. That is so while this core,
-/// which has just taken over, doesn't know yet whether it can follow the Ingestor's objects or logs.
+/// Returns the stored condition `Ready`, which stays while this core has no report of the source after a takeover.
 pub(super) fn ready_of_former_owner<'a>(inputs: &StatusInputs<'a>) -> Option<&'a Condition> {
     let ingestor = inputs.ingestor;
     if inputs.source.is_some() || !ingestor.spec.enabled {
@@ -66,8 +61,7 @@ pub(super) fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
         return pending("no gateway has it yet");
     };
     match &facts.refused {
-        // Only gateways of earlier releases refuse the source itself; those of this one can refuse only its
-        // mapping.
+        // Only gateways of earlier releases refuse the source itself; others refuse only its mapping.
         Some(Refusal::Configuration(_)) => {
             let message =
                 "a gateway has an older release without support for this source: update it";
@@ -91,10 +85,8 @@ pub(super) fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
 pub(super) fn ready_condition(inputs: &StatusInputs<'_>, source: Inside<'_>) -> ConditionState {
     let namespace = inputs.ingestor.metadata.namespace.as_deref();
     let namespace = namespace.unwrap_or_default();
-    let (kind, scope) = (
-        rights::resource(source),
-        rights::scope_words(source, namespace),
-    );
+    let kind = rights::resource(source);
+    let scope = rights::scope_words(source, namespace);
     let feed_state = inputs.source.map(|state| &state.standing);
     let trouble = match feed_state {
         None | Some(FeedState::Begins) => {
@@ -102,8 +94,7 @@ pub(super) fn ready_condition(inputs: &StatusInputs<'_>, source: Inside<'_>) -> 
         }
         Some(FeedState::Follows | FeedState::CatchesUp | FeedState::Stands(Trouble::Full(_))) => {
             let subresource = source.watched().subresource;
-            let prefix = subresource
-                .map_or_else(String::new, |subresource| format!("the {subresource}s of "));
+            let prefix = subresource.map_or_else(String::new, |name| format!("the {name}s of "));
             let message = format!("the source follows {prefix}{kind} {scope}");
             return condition_true(Reason::AsExpected, message);
         }
@@ -170,8 +161,7 @@ fn recent_gap<'a>(
     (remaining_ms > 0).then_some((gap, remaining_ms))
 }
 
-/// Returns how much longer the status has to show that changes of the followed objects or logs may be missing. It
-/// must be written again after this time, even if nothing else happens.
+/// Returns how much longer the status shows the source's last gap. It must be written again after that.
 pub(crate) fn gap_shown_for(
     ingestor: &Ingestor,
     source: Option<&SourceState>,
@@ -181,8 +171,7 @@ pub(crate) fn gap_shown_for(
     u64::try_from(remaining_ms).ok().map(Duration::from_millis)
 }
 
-/// Returns the condition `Degraded` if an Ingestor's objects or logs can't be read further because too many events
-/// wait in the gateway, or if some of their changes were missed lately.
+/// Returns the condition `Degraded` if the source waits for room in the gateway, or has missed changes lately.
 pub(super) fn degraded_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     let feed_state = inputs.source.map(|state| &state.standing);
     if let Some(FeedState::Stands(Trouble::Full(why))) = feed_state {

@@ -49,50 +49,47 @@ pub(super) fn inputs<'a>(ingestor: &'a Ingestor, facts: Option<&'a Facts>) -> St
 }
 
 fn brief(status: &IngestorStatus) -> Vec<String> {
-    let conditions = status.conditions.iter();
-    conditions
-        .map(|condition| {
-            format!(
-                "{}={} {}",
-                condition.type_, condition.status, condition.reason
-            )
-        })
-        .collect()
+    let line = |c: &Condition| format!("{}={} {}", c.type_, c.status, c.reason);
+    status.conditions.iter().map(line).collect()
+}
+
+/// Returns the status of a plain Ingestor about which the gateways report these facts.
+fn status_with(facts: &Facts) -> IngestorStatus {
+    project(&inputs(&ingestor(&json!({})), Some(facts)))
+}
+
+#[track_caller]
+fn assert_condition(inputs: &StatusInputs<'_>, expected: &str) {
+    let found = brief(&project(inputs));
+    assert!(found.contains(&expected.into()), "{expected}: {found:?}");
 }
 
 #[test]
 fn without_a_gateway_no_endpoint_is_ready() {
     let (ingestor, facts) = (ingestor(&json!({})), serving());
-    let status = project(&StatusInputs {
-        unserved: true,
-        ..inputs(&ingestor, Some(&facts))
-    });
-    assert_eq!(brief(&status)[1], "Ready=False GatewayUnavailable");
+    let mut inputs = inputs(&ingestor, Some(&facts));
+    inputs.unserved = true;
+    assert_condition(&inputs, "Ready=False GatewayUnavailable");
 }
 
 #[test]
 fn healthy_ingestor_is_ready() {
-    let (ingestor, facts) = (ingestor(&json!({})), serving());
-    let status = project(&inputs(&ingestor, Some(&facts)));
+    let status = status_with(&serving());
+    let expected = ["Accepted=True", "Ready=True", "Degraded=False"];
     assert_eq!(
         brief(&status),
-        [
-            "Accepted=True AsExpected",
-            "Ready=True AsExpected",
-            "Degraded=False AsExpected"
-        ]
+        expected.map(|state| format!("{state} AsExpected"))
     );
     assert_eq!(status.observed_generation, Some(3));
     let mut conditions = status.conditions.iter();
     assert!(conditions.all(|condition| condition.observed_generation == Some(3)));
-    assert_eq!(status.endpoint, facts.endpoint);
+    assert_eq!(status.endpoint, serving().endpoint);
 }
 
-/// Each fault of an Ingestor leads to the condition that reports it.
 #[test]
 fn every_fault_has_its_condition() {
     let plain = ingestor(&json!({}));
-    let disabled = ingestor(&json!({ "enabled": false }));
+    let off = ingestor(&json!({ "enabled": false }));
     let paused = ingestor(&json!({ "output": { "observation": { "maxPerMinute": 0 } } }));
     let open = ingestor(&json!({ "source": { "webhook": { "auth": [{ "none": {} }] } } }));
     let jwt = json!({
@@ -143,6 +140,11 @@ fn every_fault_has_its_condition() {
         share_full: true,
         ..serving()
     };
+    let single = Facts {
+        single: true,
+        ..serving()
+    };
+    let two_copies = ingestor(&json!({ "placement": { "copies": 2 } }));
     let fine = serving();
     let rows = [
         (&plain, None, "Accepted=Unknown Pending"),
@@ -159,45 +161,36 @@ fn every_fault_has_its_condition() {
         (&plain, Some(&closed), "Accepted=False InvalidConfiguration"),
         (&plain, Some(&closed), "Ready=False InvalidConfiguration"),
         (&plain, Some(&no_route), "Accepted=Unknown Pending"),
-        (&disabled, None, "Accepted=Unknown Pending"),
-        (&disabled, Some(&older), "Accepted=Unknown Pending"),
-        (&disabled, Some(&no_route), "Ready=False Disabled"),
-        (&disabled, Some(&no_route), "Accepted=True AsExpected"),
-        (
-            &disabled,
-            Some(&worthless),
-            "Accepted=False InvalidExpression",
-        ),
-        (
-            &disabled,
-            Some(&closed),
-            "Accepted=False InvalidConfiguration",
-        ),
+        (&off, None, "Accepted=Unknown Pending"),
+        (&off, Some(&older), "Accepted=Unknown Pending"),
+        (&off, Some(&no_route), "Ready=False Disabled"),
+        (&off, Some(&no_route), "Accepted=True AsExpected"),
+        (&off, Some(&worthless), "Accepted=False InvalidExpression"),
+        (&off, Some(&closed), "Accepted=False InvalidConfiguration"),
         (&paused, Some(&fine), "Degraded=True Paused"),
         (&open, Some(&fine), "Unauthenticated=True AuthNone"),
         (&strangers, Some(&fine), "Unauthenticated=True AnyonesToken"),
+        (&two_copies, Some(&fine), "Protected=True AsExpected"),
+        (&two_copies, Some(&single), "Protected=False SingleCopy"),
     ];
     for (ingestor, facts, expected) in rows {
-        let conditions = brief(&project(&inputs(ingestor, facts)));
-        assert!(
-            conditions.iter().any(|condition| condition == expected),
-            "{expected} not in {conditions:?}"
-        );
+        assert_condition(&inputs(ingestor, facts), expected);
     }
+    let one_copy = ingestor(&json!({ "placement": {} }));
+    let status = project(&inputs(&one_copy, Some(&single)));
+    assert_eq!(status.conditions.len(), 3, "no condition Protected");
 }
 
 /// The message about an invalid spec says that the former spec applies only if the endpoint still accepts events.
 #[test]
 fn a_refusal_says_what_the_endpoint_does_meanwhile() {
-    let plain = ingestor(&json!({}));
     let message = |refused, serving| {
         let facts = Facts {
             refused: Some(refused),
             serving,
             ..self::serving()
         };
-        let status = project(&inputs(&plain, Some(&facts)));
-        status.conditions[0].message.clone()
+        status_with(&facts).conditions.remove(0).message
     };
     let expression = || Refusal::Expression("filters: oops".into());
     assert_eq!(
@@ -212,56 +205,33 @@ fn a_refusal_says_what_the_endpoint_does_meanwhile() {
 }
 
 #[test]
-fn unused_secret_values_are_reported() {
-    let plain = ingestor(&json!({}));
-    let facts = Facts {
+fn ready_names_unusable_secrets_and_values() {
+    let forbidden = SecretState::Forbidden { name: "one".into() };
+    let missing = SecretState::Missing { name: "two".into() };
+    let status = status_with(&Facts {
+        secret: SecretState::of_all(vec![forbidden.clone(), missing], false),
         unused: vec![Unused {
             secret: "hook".into(),
             values: 2,
         }],
         keys: vec!["secret hook: its key is current".into()],
         ..serving()
-    };
-    let status = project(&inputs(&plain, Some(&facts)));
-    let ready = status
-        .conditions
-        .iter()
-        .find(|condition| condition.type_ == "Ready");
-    let message = &ready.unwrap().message;
-    assert!(
-        message.contains("2 of the values of secret hook")
-            && message.contains("placeholder")
-            && message.contains("its key is current"),
-        "{message}"
-    );
-    assert!(brief(&status).contains(&"Ready=True AsExpected".into()));
-}
-
-#[test]
-fn unusable_auth_entry_is_named() {
-    let plain = ingestor(&json!({}));
-    let forbidden = SecretState::Forbidden { name: "one".into() };
-    let missing = SecretState::Missing { name: "two".into() };
-    let secret = SecretState::of_all(vec![forbidden.clone(), missing], false);
-    let facts = Facts {
-        secret,
-        ..serving()
-    };
-    let status = project(&inputs(&plain, Some(&facts)));
-    assert!(brief(&status).contains(&"Ready=True AsExpected".into()));
+    });
+    assert_eq!(brief(&status)[1], "Ready=True AsExpected");
     let message = &status.conditions[1].message;
-    for reported in [
+    for part in [
         "secret one",
         "zen-fabric-gateway-secrets",
         "deploy/rbac/secrets.yaml",
         "secret two doesn't exist",
+        "2 of the values of secret hook",
+        "placeholder",
+        "its key is current",
     ] {
-        assert!(message.contains(reported), "{message}");
+        assert!(message.contains(part), "{message}");
     }
-    assert_eq!(
-        SecretState::of_all(vec![forbidden.clone(), forbidden.clone()], true),
-        forbidden
-    );
+    let twice = vec![forbidden.clone(); 2];
+    assert_eq!(SecretState::of_all(twice, true), forbidden);
 }
 
 #[test]
@@ -270,16 +240,16 @@ fn degraded_ranks_causes_and_expires() {
     let reported = (Millis(1_700_000_000_000), "Refused: no".to_owned());
     let mut inputs = inputs(&ingestor, Some(&facts));
     inputs.expression = Some(&reported);
-    assert!(brief(&project(&inputs)).contains(&"Degraded=True ExpressionErrors".into()));
+    assert_condition(&inputs, "Degraded=True ExpressionErrors");
     inputs.letter = Some(&reported);
-    assert!(brief(&project(&inputs)).contains(&"Degraded=True DeadLetters".into()));
+    assert_condition(&inputs, "Degraded=True DeadLetters");
     inputs.held = Some("create observation team/x: 403 Forbidden: no");
     let status = project(&inputs);
     assert!(brief(&status).contains(&"Degraded=True WritesHeld".into()));
     assert_eq!(status.conditions[2].message, inputs.held.unwrap());
     inputs.held = None;
     inputs.now = Millis(reported.0.0 + RECENT_MS);
-    assert!(brief(&project(&inputs)).contains(&"Degraded=False AsExpected".into()));
+    assert_condition(&inputs, "Degraded=False AsExpected");
 }
 
 #[test]
@@ -315,15 +285,9 @@ fn transition_time_changes_only_with_status() {
     later.held = Some("x");
     let fourth = project(&later);
     assert_eq!(change(Some(&third), &fourth), StatusChange::Conditions);
-    let times = |status: &IngestorStatus| -> Vec<_> {
-        status
-            .conditions
-            .iter()
-            .map(|condition| condition.last_transition_time.clone())
-            .collect()
-    };
-    assert_eq!(times(&third)[..2], times(&fourth)[..2]);
-    assert_ne!(times(&third)[2], times(&fourth)[2]);
+    let pairs = third.conditions.iter().zip(&fourth.conditions);
+    let is_kept = pairs.map(|(old, new)| old.last_transition_time == new.last_transition_time);
+    assert_eq!(is_kept.collect::<Vec<_>>(), [true, true, false]);
 }
 
 #[test]
@@ -347,11 +311,8 @@ fn a_missing_gateway_is_named() {
     assert_eq!(change(Some(&first), &second), StatusChange::Conditions);
     assert_eq!(brief(&second)[2], "Degraded=True GatewayMissing");
     let message = &second.conditions[2].message;
-    assert!(
-        message.contains("gateway-1 hasn't responded since 2026"),
-        "{message}"
-    );
-    assert!(message.contains(" 7 accepted events "), "{message}");
+    let expected = "gateway-1 hasn't responded since 2026-01-01T00:00:00Z, and 7 accepted events";
+    assert!(message.contains(expected), "{message}");
     ingestor.status = Some(second.clone());
     let unsure = project(&StatusInputs {
         whole: false,
@@ -363,66 +324,43 @@ fn a_missing_gateway_is_named() {
 #[test]
 fn conditions_of_others_are_left_alone() {
     let (mut ingestor, facts) = (ingestor(&json!({})), serving());
-    let mut foreign = project(&inputs(&ingestor, Some(&facts))).conditions[0].clone();
-    foreign.type_ = "ReviewedBySecurity".into();
-    ingestor.status = Some(IngestorStatus {
-        conditions: vec![foreign.clone()],
-        ..IngestorStatus::default()
-    });
+    let mut stored = status_with(&facts);
+    stored.conditions[0].type_ = "ReviewedBySecurity".into();
+    let foreign = stored.conditions[0].clone();
+    ingestor.status = Some(stored);
     let status = project(&inputs(&ingestor, Some(&facts)));
     assert!(status.conditions.contains(&foreign));
 }
 
-/// Returns an Ingestor whose status was written by another core, which owned the Ingestor before.
-fn with_former_status(tally: Tally) -> Ingestor {
-    let mut ingestor = ingestor(&json!({}));
-    let facts = serving();
-    let mut status = project(&StatusInputs {
-        tally,
-        ..inputs(&ingestor, Some(&facts))
-    });
-    status.owner = Some(api::Owner {
-        holder: "core-0#1".into(),
-        pod_uid: "p".into(),
-        epoch: 7,
-    });
-    ingestor.status = Some(status);
-    ingestor
-}
-
-/// Returns the counts that the former owner has written.
-fn former_tally() -> Tally {
-    Tally {
+#[test]
+fn new_owner_changes_nothing_and_counters_never_fall() {
+    let (mut ingestor, facts) = (ingestor(&json!({})), serving());
+    let status = |ingestor: &Ingestor, tally, whole| {
+        project(&StatusInputs {
+            tally,
+            whole,
+            ..inputs(ingestor, Some(&facts))
+        })
+    };
+    let complete = Tally {
         requests: 10,
         observed: 6,
         dead_lettered: 1,
         backlog: 3,
         last_accepted_at: Some(Millis(1_600_000_000_000)),
         ..Tally::default()
-    }
-}
-
-#[test]
-fn taking_an_ingestor_over_is_no_change() {
-    let (ingestor, facts) = (with_former_status(former_tally()), serving());
-    let after = project(&StatusInputs {
-        tally: former_tally(),
-        ..inputs(&ingestor, Some(&facts))
+    };
+    let mut before = status(&ingestor, complete, true);
+    before.owner = Some(api::Owner {
+        holder: "core-0#1".into(),
+        pod_uid: "p".into(),
+        epoch: 7,
     });
-    let mut owned = after.clone();
-    owned.owner = None;
-    for after in [after, owned] {
-        assert_eq!(
-            change(ingestor.status.as_ref(), &after),
-            StatusChange::Nothing
-        );
-    }
-}
+    ingestor.status = Some(before.clone());
+    let mut taken_over = status(&ingestor, complete, true);
+    taken_over.owner = None;
+    assert_eq!(change(Some(&before), &taken_over), StatusChange::Nothing);
 
-#[test]
-fn counters_never_fall_while_a_log_is_not_reached() {
-    let (ingestor, facts) = (with_former_status(former_tally()), serving());
-    let before = ingestor.status.clone().unwrap();
     // One of two logs has never been reached.
     let part = Tally {
         requests: 12,
@@ -430,53 +368,24 @@ fn counters_never_fall_while_a_log_is_not_reached() {
         backlog: 1,
         ..Tally::default()
     };
-    let after = project(&StatusInputs {
-        tally: part,
-        whole: false,
-        ..inputs(&ingestor, Some(&facts))
-    });
+    let after = status(&ingestor, part, false);
     let counters = after.counters.unwrap();
     assert_eq!((counters.accepted, counters.observed), (12, 6));
     assert_eq!(counters.dead_lettered, 1);
     assert_eq!(after.backlog, before.backlog, "nobody knows");
     assert_eq!(after.last_event_time, before.last_event_time);
-    let after = project(&StatusInputs {
-        tally: part,
-        ..inputs(&ingestor, Some(&facts))
-    });
-    assert_eq!(after.backlog, Some(1), "all logs have told");
-}
-
-#[test]
-fn single_copy_is_not_protected() {
-    let plain = ingestor(&json!({ "placement": {} }));
-    let two = ingestor(&json!({ "placement": { "copies": 2 } }));
-    let single = Facts {
-        single: true,
-        ..serving()
-    };
-    let serving = serving();
-    let last = |ingestor, facts| brief(&project(&inputs(ingestor, Some(facts)))).pop();
-    assert_eq!(last(&plain, &single).unwrap(), "Degraded=False AsExpected");
-    assert_eq!(last(&two, &serving).unwrap(), "Protected=True AsExpected");
-    assert_eq!(last(&two, &single).unwrap(), "Protected=False SingleCopy");
+    assert_eq!(status(&ingestor, part, true).backlog, Some(1));
 }
 
 /// Returns an Ingestor that watches Kubernetes objects, and a report of how that stands.
-fn following(state: FeedState, gap: Option<&Gap>) -> (Ingestor, SourceState) {
+fn following(standing: FeedState, gap: Option<&Gap>) -> (Ingestor, SourceState) {
     let informer = json!({ "version": "v1", "resource": "events" });
     let source = json!({ "source": { "webhook": null, "informer": informer } });
     let followed = Followed {
         last_gap: gap.cloned(),
         ..Followed::default()
     };
-    (
-        ingestor(&source),
-        SourceState {
-            followed,
-            standing: state,
-        },
-    )
+    (ingestor(&source), SourceState { followed, standing })
 }
 
 #[test]
@@ -493,17 +402,14 @@ fn source_gap_degrades_for_a_while() {
     });
     let facts = serving();
     for source in [Some(&reported), None] {
-        let mut inputs = StatusInputs {
-            source,
-            ..inputs(&ingestor, Some(&facts))
-        };
-        let degraded = |inputs: &StatusInputs<'_>| brief(&project(inputs))[2].clone();
-        assert_eq!(degraded(&inputs), "Degraded=True ChangesMissed");
+        let mut inputs = inputs(&ingestor, Some(&facts));
+        inputs.source = source;
+        assert_condition(&inputs, "Degraded=True ChangesMissed");
         let left = gap_shown_for(&ingestor, source, inputs.now).unwrap();
         inputs.now.0 += i64::try_from(left.as_millis()).unwrap() - 1;
-        assert_eq!(degraded(&inputs), "Degraded=True ChangesMissed");
+        assert_condition(&inputs, "Degraded=True ChangesMissed");
         inputs.now.0 += 1;
-        assert_eq!(degraded(&inputs), "Degraded=False AsExpected");
+        assert_condition(&inputs, "Degraded=False AsExpected");
         assert_eq!(gap_shown_for(&ingestor, source, inputs.now), None);
     }
 }
@@ -514,19 +420,15 @@ fn waiting_source_reports_invalid_mapping() {
     let ready = |trouble: fn(String) -> Trouble, facts: &Facts| {
         let state = FeedState::Stands(trouble("why".to_owned()));
         let (ingestor, reported) = following(state, None);
-        let inputs = StatusInputs {
-            source: Some(&reported),
-            ..inputs(&ingestor, Some(facts))
-        };
+        let mut inputs = inputs(&ingestor, Some(facts));
+        inputs.source = Some(&reported);
         brief(&project(&inputs))[1].clone()
     };
     let unavailable = "Ready=False GatewayUnavailable";
     assert_eq!(ready(Trouble::NoMapping, &facts), unavailable);
     facts.refused = Some(Refusal::Expression("wrong".into()));
-    assert_eq!(
-        ready(Trouble::NoMapping, &facts),
-        "Ready=False InvalidExpression"
-    );
+    let invalid = "Ready=False InvalidExpression";
+    assert_eq!(ready(Trouble::NoMapping, &facts), invalid);
     // The mapping before is still in force.
     assert_eq!(ready(Trouble::NoGateway, &facts), unavailable);
 }

@@ -63,15 +63,16 @@ pub fn waiting(
         let stored = stored.and_then(|stored| stored.missing_since.clone());
         stored.or_else(|| (lost_for >= MISSING).then(|| lost_at(lost_for)))
     };
+    let keep = |stored: &Waiting, lost_for| Waiting {
+        missing_since: missing_since(Some(stored), lost_for),
+        ..stored.clone()
+    };
     let mut entries = Vec::new();
     for backlog in backlogs {
         let log = backlog.log.to_string();
         let stored = before.iter().find(|stored| stored.log == log);
         if backlog.written {
-            entries.extend(stored.map(|stored| Waiting {
-                missing_since: missing_since(Some(stored), backlog.lost_for),
-                ..stored.clone()
-            }));
+            entries.extend(stored.map(|stored| keep(stored, backlog.lost_for)));
         } else if backlog.events > 0 {
             let is_reachable = backlog.lost_for.is_zero();
             entries.push(Waiting {
@@ -82,30 +83,16 @@ pub fn waiting(
             });
         }
     }
-    let is_known = |stored: &&Waiting| {
-        backlogs
-            .iter()
-            .any(|backlog| backlog.log.to_string() == stored.log)
-    };
-    entries.extend(
-        before
-            .iter()
-            .filter(|stored| !is_known(stored))
-            .map(|stored| Waiting {
-                missing_since: missing_since(Some(stored), age),
-                ..stored.clone()
-            }),
-    );
+    for stored in before {
+        let mut known_logs = backlogs.iter().map(|backlog| backlog.log.to_string());
+        if !known_logs.any(|log| log == stored.log) {
+            entries.push(keep(stored, age));
+        }
+    }
     // Those that are missing first, should there be more than the status can hold.
-    entries.sort_by(|a, b| {
-        let key = |backlog: &Waiting| {
-            (
-                backlog.missing_since.is_none(),
-                backlog.gateway.clone(),
-                backlog.log.clone(),
-            )
-        };
-        key(a).cmp(&key(b))
+    entries.sort_by_key(|entry| {
+        let is_present = entry.missing_since.is_none();
+        (is_present, entry.gateway.clone(), entry.log.clone())
     });
     entries.truncate(GATEWAYS);
     entries
@@ -128,35 +115,26 @@ mod tests {
         }
     }
 
-    /// Returns for each gateway its name, how many events wait there, and since when it is missing.
-    fn brief(all: &[Waiting]) -> Vec<(&str, i64, Option<&str>)> {
-        let all = all.iter();
-        all.map(|entry| {
-            (
-                &*entry.gateway,
-                entry.events,
-                entry.missing_since.as_deref(),
-            )
-        })
-        .collect()
+    /// Returns a gateway's name, how many events wait there, and since when it is missing.
+    fn brief(entries: &[Waiting]) -> (&str, i64, Option<&str>) {
+        let [entry] = entries else {
+            panic!("{entries:?}")
+        };
+        (&entry.gateway, entry.events, entry.missing_since.as_deref())
     }
 
     #[test]
     fn lost_gateway_is_remembered() {
-        let there = waiting(
-            &[backlog(1, 7, NONE), backlog(2, 0, NONE)],
-            &[],
-            MISSING,
-            NOW,
-        );
-        assert_eq!(brief(&there), [("gateway-1", 7, None)]);
+        let reachable = [backlog(1, 7, NONE), backlog(2, 0, NONE)];
+        let there = waiting(&reachable, &[], MISSING, NOW);
+        assert_eq!(brief(&there), ("gateway-1", 7, None));
         // More events came before it went than the status says.
         let gone = |lost_for| [backlog(1, 9, lost_for)];
         let soon = waiting(&gone(Duration::from_secs(1)), &there, MISSING, NOW);
-        assert_eq!(brief(&soon), [("gateway-1", 9, None)]);
+        assert_eq!(brief(&soon), ("gateway-1", 9, None));
         let missing = waiting(&gone(MISSING), &soon, MISSING, NOW);
         let since = Some("1970-01-01T00:58:00Z");
-        assert_eq!(brief(&missing), [("gateway-1", 9, since)]);
+        assert_eq!(brief(&missing), ("gateway-1", 9, since));
         // The next owner has never met it, or met it a moment ago.
         assert_eq!(waiting(&[], &missing, NONE, NOW), missing);
         let seen = waiting(&gone(Duration::from_secs(1)), &missing, NONE, NOW);
@@ -165,7 +143,7 @@ mod tests {
         assert_eq!(waiting(&gone(WRITTEN), &missing, MISSING, NOW), missing);
         assert_eq!(waiting(&gone(WRITTEN), &[], MISSING, NOW), []);
         let back = waiting(&gone(NONE), &missing, MISSING, NOW);
-        assert_eq!(brief(&back), [("gateway-1", 9, None)]);
+        assert_eq!(brief(&back), ("gateway-1", 9, None));
         assert_eq!(waiting(&[backlog(1, 0, NONE)], &back, MISSING, NOW), []);
     }
 
@@ -175,6 +153,6 @@ mod tests {
         assert_eq!(waiting(&[], &stored, MISSING / 2, NOW), stored);
         let missing = waiting(&[], &stored, MISSING, NOW);
         let since = Some("1970-01-01T00:58:00Z");
-        assert_eq!(brief(&missing), [("gateway-1", 7, since)]);
+        assert_eq!(brief(&missing), ("gateway-1", 7, since));
     }
 }

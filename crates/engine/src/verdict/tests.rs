@@ -24,163 +24,64 @@ fn broken(cause: Cause) -> Failure {
     }
 }
 
-/// One row for each kind of failed call: what the API server says, and what the engine does.
 #[test]
-fn every_kind_of_failure_has_its_verdict() {
-    use HoldReason as H;
+fn every_status_has_its_verdict() {
+    use HoldReason::*;
     use Verb::{Create, Get, Update};
-    use Verdict::{AskPlain, BeginAnew, Dead, HoldIngestor, HoldName, Look, ReadAgain};
-    let obs = "observations";
-    let quota = "observations.zen.watcher.io \"x\" is forbidden: exceeded quota: q, requested: 1";
-    let terminating =
-        "unable to create new content in namespace team-a because it is being terminated";
-    let rows = [
-        (answer(Create, 409, "AlreadyExists", obs, "exists"), Look),
+    use Verdict::*;
+    // For these, neither the verb nor the answer's texts matter.
+    for (code, expected) in [
+        (400, AskPlain),
+        (413, AskPlain),
+        (422, AskPlain),
+        (401, HoldIngestor(Unauthenticated)),
+        (403, HoldIngestor(Forbidden)),
+        (429, HoldIngestor(Throttled)),
+        (408, HoldName(TimedOut)),
+        (504, HoldName(TimedOut)),
+        (500, HoldName(ServerError)),
+        (503, HoldName(ServerError)),
+        (302, HoldIngestor(Unexpected)),
+        (418, HoldIngestor(Unexpected)),
+    ] {
+        for verb in [Create, Get, Update] {
+            let failure = answer(verb, code, "", "observations", "no");
+            assert_eq!(verdict(&failure), expected, "{failure}");
+        }
+    }
+    let namespace_gone = || Dead(DeadReason::NamespaceGone);
+    for (verb, code, reason, resource, expected) in [
+        (Create, 409, "AlreadyExists", "observations", Look),
         (
-            answer(Create, 409, "Conflict", "resourcequotas", "quota changed"),
-            HoldName(H::Conflict),
+            Create,
+            409,
+            "Conflict",
+            "resourcequotas",
+            HoldName(Conflict),
         ),
-        (
-            answer(Create, 409, "", "", "some proxy"),
-            HoldName(H::Conflict),
-        ),
-        (
-            answer(Update, 409, "Conflict", obs, "the object has been modified"),
-            ReadAgain,
-        ),
-        (
-            answer(
-                Create,
-                404,
-                "NotFound",
-                "namespaces",
-                "namespaces \"team-a\" not found",
-            ),
-            Dead(DeadReason::NamespaceGone),
-        ),
-        (
-            answer(
-                Get,
-                404,
-                "NotFound",
-                "namespaces",
-                "namespaces \"team-a\" not found",
-            ),
-            Dead(DeadReason::NamespaceGone),
-        ),
-        (answer(Get, 404, "NotFound", obs, "not found"), BeginAnew),
-        (answer(Update, 404, "NotFound", obs, "not found"), BeginAnew),
-        (
-            answer(Create, 404, "NotFound", "", "404 page not found"),
-            HoldIngestor(H::KindMissing),
-        ),
-        (
-            answer(Create, 400, "BadRequest", obs, "unknown field"),
-            AskPlain,
-        ),
-        (
-            answer(Create, 413, "RequestEntityTooLarge", "", "too large"),
-            AskPlain,
-        ),
-        (
-            answer(Create, 422, "Invalid", obs, "spec.severity"),
-            AskPlain,
-        ),
-        (
-            answer(Create, 401, "Unauthorized", "", "who"),
-            HoldIngestor(H::Unauthenticated),
-        ),
-        (
-            answer(Create, 403, "Forbidden", obs, "cannot create"),
-            HoldIngestor(H::Forbidden),
-        ),
-        (
-            answer(Create, 403, "Forbidden", obs, terminating),
-            HoldIngestor(H::Forbidden),
-        ),
-        (
-            answer(Create, 403, "Forbidden", obs, quota),
-            HoldIngestor(H::Quota),
-        ),
-        (
-            answer(Create, 429, "TooManyRequests", "", "slow down"),
-            HoldIngestor(H::Throttled),
-        ),
-        (
-            answer(Create, 408, "Timeout", "", "etcd"),
-            HoldName(H::TimedOut),
-        ),
-        (
-            answer(Create, 504, "Timeout", "", "etcd"),
-            HoldName(H::TimedOut),
-        ),
-        (
-            answer(Create, 500, "InternalError", obs, "failed calling webhook"),
-            HoldName(H::ServerError),
-        ),
-        (
-            answer(Create, 503, "ServiceUnavailable", "", "starting"),
-            HoldName(H::ServerError),
-        ),
-        (
-            answer(Create, 302, "", "", "a login page"),
-            HoldIngestor(H::Unexpected),
-        ),
-        (
-            answer(Create, 418, "", "", "a teapot"),
-            HoldIngestor(H::Unexpected),
-        ),
-        (
-            answer(Update, 403, "Forbidden", obs, "cannot update"),
-            HoldIngestor(H::Forbidden),
-        ),
-        (
-            answer(Update, 422, "Invalid", obs, "spec.count: never falls"),
-            AskPlain,
-        ),
-        (
-            answer(Update, 429, "TooManyRequests", "", "slow down"),
-            HoldIngestor(H::Throttled),
-        ),
-        (
-            answer(Update, 500, "InternalError", obs, "failed calling webhook"),
-            HoldName(H::ServerError),
-        ),
-        (
-            answer(Get, 401, "Unauthorized", "", "who"),
-            HoldIngestor(H::Unauthenticated),
-        ),
-        (
-            answer(Get, 403, "Forbidden", obs, "cannot get"),
-            HoldIngestor(H::Forbidden),
-        ),
-        (
-            answer(Get, 429, "TooManyRequests", "", "slow down"),
-            HoldIngestor(H::Throttled),
-        ),
-        (
-            answer(Get, 500, "InternalError", obs, "etcd"),
-            HoldName(H::ServerError),
-        ),
-        (
-            answer(Get, 503, "ServiceUnavailable", "", "starting"),
-            HoldName(H::ServerError),
-        ),
-        (
-            broken(Cause::TimedOut(Duration::from_secs(15))),
-            HoldName(H::TimedOut),
-        ),
-        (
-            broken(Cause::Unreachable("refused".into())),
-            HoldName(H::Unreachable),
-        ),
-        (
-            broken(Cause::Garbled("not JSON".into())),
-            HoldName(H::Unexpected),
-        ),
-    ];
-    for (failure, expected) in rows {
+        (Create, 409, "", "", HoldName(Conflict)),
+        (Update, 409, "Conflict", "observations", ReadAgain),
+        (Create, 404, "NotFound", "namespaces", namespace_gone()),
+        (Get, 404, "NotFound", "namespaces", namespace_gone()),
+        (Get, 404, "NotFound", "observations", BeginAnew),
+        (Update, 404, "NotFound", "observations", BeginAnew),
+        (Create, 404, "NotFound", "", HoldIngestor(KindMissing)),
+    ] {
+        let failure = answer(verb, code, reason, resource, "no");
         assert_eq!(verdict(&failure), expected, "{failure}");
+    }
+    let quota = "observations.zen.watcher.io \"x\" is forbidden: exceeded quota: q, requested: 1";
+    let terminating = "unable to create new content in namespace a because it is being terminated";
+    for (message, reason) in [(quota, Quota), (terminating, Forbidden)] {
+        let failure = answer(Create, 403, "Forbidden", "observations", message);
+        assert_eq!(verdict(&failure), HoldIngestor(reason));
+    }
+    for (cause, reason) in [
+        (Cause::TimedOut(Duration::from_secs(15)), TimedOut),
+        (Cause::Unreachable("refused".into()), Unreachable),
+        (Cause::Garbled("not JSON".into()), Unexpected),
+    ] {
+        assert_eq!(verdict(&broken(cause)), HoldName(reason));
     }
 }
 

@@ -7,7 +7,7 @@ use futures::FutureExt as _;
 use tokio::sync::Notify;
 use tracing::error;
 
-use super::Queue;
+use super::{NO_NAME, Queue};
 use crate::{
     log::{ClaimedBucket, QueuePermit},
     shared::Shared,
@@ -15,13 +15,11 @@ use crate::{
 use base::{IngestorUid, LogId, wait::sleep_until};
 use pacing::hold::{Failed, HoldReason, Holds};
 
-/// Message for the Ingestor's status when processing one of its events has panicked. The panic itself is in the
-/// process's log.
+/// Message for the Ingestor's status. The panic itself is in the process's log.
 const PANIC_MESSAGE: &str = "the engine failed on an event of this Ingestor and tries again; \
     its log says where (this is a bug)";
 
-/// The right to process an Ingestor's events from one journal, which one task has at a time. It is given back
-/// however the task ends, so that the next one can start.
+/// Frees the slot of a queue however its task ends, so that the next one can start.
 struct QueueGuard {
     shared: Arc<Shared>,
     uid: IngestorUid,
@@ -32,9 +30,8 @@ struct QueueGuard {
 impl QueueGuard {
     /// Ends the queue's run, or returns a permit for another one.
     fn finish_or_restart(&self) -> Option<QueuePermit> {
-        self.shared
-            .slots
-            .finish_or_restart(&self.uid, self.log, &self.wake_up)
+        let slots = &self.shared.slots;
+        slots.finish_or_restart(&self.uid, self.log, &self.wake_up)
     }
 }
 
@@ -63,8 +60,7 @@ pub(crate) async fn run(
     while let Some(current) = permit {
         run_until_no_panic(&guard, current.claimed()).await;
         forget_holds(&guard);
-        // The slot is free, or the next permit's, before this one is dropped and its bucket is reported
-        // idle.
+        // The slot is free, or the next permit's, before this one is dropped and its bucket counts as idle.
         permit = guard.finish_or_restart();
     }
 }
@@ -73,12 +69,7 @@ async fn run_until_no_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
     let QueueGuard { shared, uid, .. } = guard;
     loop {
         let wake_up = Arc::clone(&guard.wake_up);
-        let queue = Queue::new(
-            Arc::clone(shared),
-            Arc::clone(claimed),
-            uid.clone(),
-            wake_up,
-        );
+        let queue = Queue::new(shared, claimed, uid, wake_up);
         // Nothing of the queue is used again; what it shares is behind locks that outlive a panic.
         if AssertUnwindSafe(queue.run()).catch_unwind().await.is_ok() {
             return;
@@ -97,7 +88,7 @@ async fn run_until_no_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
             if ledger.holds.ingestor_failed(now, failed, jitter).is_some() {
                 shared.metrics.holding(failed.reason);
             }
-            ledger.holds.wait(now, "")
+            ledger.holds.wait(now, NO_NAME)
         };
         tokio::select! {
             () = claimed.stop.cancelled() => return,
@@ -110,10 +101,8 @@ async fn run_until_no_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
 /// Forgets the failed writes of an Ingestor, unless this core still processes its events from another journal. The
 /// bucket's next owner tries the writes anew, even if that is this core again.
 fn forget_holds(guard: &QueueGuard) {
-    let QueueGuard {
-        shared, uid, log, ..
-    } = guard;
-    if !shared.slots.is_running_elsewhere(uid, *log)
+    let QueueGuard { shared, uid, .. } = guard;
+    if !shared.slots.is_running_elsewhere(uid, guard.log)
         && let Some(account) = shared.accounts.find(uid)
     {
         let mut ledger = account.lock();

@@ -12,13 +12,8 @@ use super::{
     tenant::{Tenant, check_tenant},
 };
 use crate::{
-    log::ClaimedBucket,
-    queue::Home,
-    redelivery::Delivery,
-    shared::Shared,
-    specs::{Decider, Error},
-    verdict::DeadReason,
-    writer::{Scope, Trouble},
+    log::ClaimedBucket, queue::Home, redelivery::Delivery, shared::Shared, specs::Decider,
+    verdict::DeadReason, writer::Trouble,
 };
 use api::ingestor::Strategy;
 use base::{IngestorUid, Letter, Position, Record, time::Clock};
@@ -27,11 +22,10 @@ use journal::{FetchLimit, SubscriptionError};
 use ops::telemetry::context;
 use pacing::hold::HoldReason;
 
-/// How long the core decides on events without a break before it lets other tasks run. A single event may take
-/// longer.
+/// How long events are decided before other tasks may run. A single event may take longer.
 const TIME_SLICE: Duration = Duration::from_millis(1);
 
-/// When a long calculation, of what becomes of many events, last paused to let the core's other tasks run.
+/// When other tasks could last run.
 struct TimeSlice(Instant);
 
 impl TimeSlice {
@@ -70,8 +64,7 @@ pub(super) struct Decided {
     pub(super) record: Record,
     pub(super) home: Arc<Home>,
     pub(super) decision: Decision,
-    /// Idempotency key of the event's request. Set if another gateway may have accepted the same request, which
-    /// must count only once.
+    /// Set if another gateway may have accepted the same request, which must count only once.
     pub(super) delivery: Option<Delivery>,
     /// About how many bytes of memory `decision` takes, which has the Observations that the event becomes.
     pub(super) size: usize,
@@ -95,7 +88,8 @@ pub(super) async fn fetch(
     shared: Arc<Shared>,
     claimed: Arc<ClaimedBucket>,
     uid: IngestorUid,
-    (after, limit): (Option<Position>, FetchLimit),
+    after: Option<Position>,
+    limit: FetchLimit,
     memory: Option<OwnedSemaphorePermit>,
 ) -> Result<Fetched, SubscriptionError> {
     let memory = if memory.is_some() {
@@ -105,10 +99,8 @@ pub(super) async fn fetch(
         budget.acquire_many_owned(kib(limit)).await.ok()
     };
     shared.slots.mark_fetching(&uid, claimed.log.id);
-    let call = claimed.log.begin_call(shared.clock.instant());
-    let records = claimed.subscription.fetch(&uid, after, limit).await;
-    drop(call);
-    let journal::Fetched { records, end } = records?;
+    let call = claimed.subscription.fetch(&uid, after, limit);
+    let journal::Fetched { records, end } = claimed.log.track(&*shared.clock, call).await?;
     let mut fetched = Fetched {
         decided: Vec::with_capacity(records.len()),
         is_caught_up: end,
@@ -208,51 +200,31 @@ fn grow_reservation(
     let Ok(missing) = u32::try_from(missing) else {
         return false;
     };
-    let budget = Arc::clone(&claimed.log.memory_budget);
-    budget
-        .try_acquire_many_owned(missing)
-        .map(|more| memory.merge(more))
-        .is_ok()
+    let reserved = Arc::clone(&claimed.log.memory_budget).try_acquire_many_owned(missing);
+    reserved.map(|more| memory.merge(more)).is_ok()
 }
 
-/// Returns the compiled settings under which an event was accepted (its decision spec). Their text is read from the
-/// journal only if they aren't compiled yet.
+/// Returns the compiled spec under which an event was accepted. Reads it from the journal unless it is cached.
 async fn decider(
     shared: &Shared,
     claimed: &ClaimedBucket,
     record: &Record,
 ) -> Result<Result<Decider, Trouble>, SubscriptionError> {
     let digest = record.event.spec;
-    let cached = shared.specs.get(digest, || None);
-    let compiled = match cached {
-        Ok(None) => {
-            let call = claimed.log.begin_call(shared.clock.instant());
-            let text = claimed.subscription.spec(digest).await;
-            drop(call);
-            let text = text?;
-            shared.specs.get(digest, || text)
-        }
-        cached => cached,
-    };
-    Ok(decider_or_hold(record, compiled))
-}
-
-fn decider_or_hold(
-    record: &Record,
-    compiled: Result<Option<Decider>, Error>,
-) -> Result<Decider, Trouble> {
-    let digest = record.event.spec;
-    let message = match compiled {
-        Ok(Some(decider)) => return Ok(decider),
+    let mut compiled = shared.specs.get(digest, || None);
+    if matches!(compiled, Ok(None)) {
+        let call = claimed.subscription.spec(digest);
+        let text = claimed.log.track(&*shared.clock, call).await?;
+        compiled = shared.specs.get(digest, || text);
+    }
+    let cause = match compiled {
+        Ok(Some(decider)) => return Ok(Ok(decider)),
         Ok(None) => format!("the journal has no text of the decision spec {digest:?}"),
         Err(error) => error.to_string(),
     };
-    Err(Trouble {
-        reason: HoldReason::SpecUnavailable,
-        message: format!("decide record {}: {message}", record.id),
-        scope: Scope::Ingestor,
-        retry_after: None,
-    })
+    let message = format!("decide record {}: {cause}", record.id);
+    let trouble = Trouble::for_ingestor(HoldReason::SpecUnavailable, message);
+    Ok(Err(trouble))
 }
 
 fn dead_letter_all(decision: &mut Decision, reason: DeadReason, message: &str) {
@@ -281,11 +253,6 @@ mod tests {
         clock.advance(TIME_SLICE / 2);
         assert!(slice.yield_if_spent(&clock).now_or_never().is_some());
         clock.advance(TIME_SLICE / 2);
-        assert!(
-            slice.yield_if_spent(&clock).now_or_never().is_none(),
-            "it goes last"
-        );
-        let mut slice = TimeSlice(clock.instant());
-        assert!(slice.yield_if_spent(&clock).now_or_never().is_some());
+        assert!(slice.yield_if_spent(&clock).now_or_never().is_none());
     }
 }

@@ -20,8 +20,7 @@ impl Queue {
                 per_minute = fetch_rate_limit(&self.shared, &self.claimed, &self.uid) => per_minute,
             }
         };
-        let mut ledger = self.account.lock();
-        if ledger.pace.set(per_minute) {
+        if self.account.lock().pace.set(per_minute) {
             self.parked = None;
         }
     }
@@ -33,18 +32,13 @@ async fn fetch_rate_limit(
     claimed: &ClaimedBucket,
     uid: &IngestorUid,
 ) -> Option<u32> {
-    let call = claimed.log.begin_call(shared.clock.instant());
-    let text = claimed.log.states.spec_in_force(uid).await;
-    drop(call);
-    let text = text?;
-    let digest = text.digest;
-    let decider = shared.specs.get(digest, || Some(text.text)).ok()??;
+    let call = claimed.log.states.spec_in_force(uid);
+    let spec = claimed.log.track(&*shared.clock, call).await?;
+    let decider = shared.specs.get(spec.digest, || Some(spec.text)).ok()??;
     let identity = &decider.compiled.spec().ingestor;
-    let writer = &shared.writer;
-    let read = writer
-        .observations()
-        .ingestor(&identity.namespace, &identity.name);
-    let ingestor = writer.call(Verb::Get, read).await.ok()?;
+    let api = shared.writer.observations();
+    let read = api.ingestor(&identity.namespace, &identity.name);
+    let ingestor = shared.writer.call(Verb::Get, read).await.ok()?;
     let is_same = ingestor.metadata.uid.as_deref() == Some(&*uid.0);
     is_same.then_some(ingestor.spec.output.observation.max_per_minute)?
 }

@@ -18,8 +18,7 @@ pub(super) enum Tenant {
     Unknown(Trouble),
 }
 
-/// Checks whether the namespace is still the one for which the event was accepted, and not another of the same
-/// name. Asks the API server only if the watch doesn't confirm it.
+/// Checks the namespace of an event. Asks the API server only if the watch doesn't confirm its UID.
 pub(super) async fn check_tenant(shared: &Shared, home: &Home) -> Tenant {
     let (name, recorded) = (&*home.namespace, &*home.uid);
     if shared.namespaces.is(name, recorded) {
@@ -39,19 +38,14 @@ pub(super) async fn check_tenant(shared: &Shared, home: &Home) -> Tenant {
                 Tenant::Unknown(Trouble::from_failure(reason, Scope::Ingestor, &failure))
             }
             Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew | Verdict::AskPlain => {
-                Tenant::Unknown(Trouble {
-                    reason: HoldReason::Unexpected,
-                    message: failure.to_string(),
-                    scope: Scope::Ingestor,
-                    retry_after: None,
-                })
+                let message = failure.to_string();
+                Tenant::Unknown(Trouble::for_ingestor(HoldReason::Unexpected, message))
             }
         },
     }
 }
 
-/// Writes an Observation for a batch of events, if the namespace is still the one for which they were accepted. It
-/// may have been deleted meanwhile, and created again for somebody else. The namespace must also have room for more.
+/// Writes a batch, if its namespace is still the one for which the events were accepted, and has room for more.
 pub(super) async fn write(shared: &Shared, writer: &Writer, batch: &Batch) -> Written {
     let Some(first) = batch.items.first() else {
         return Written::default();

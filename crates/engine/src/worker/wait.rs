@@ -5,14 +5,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Phase, Queue};
+use super::{Parked, Phase, Queue};
 use pacing::pace::Permission;
 
 /// How many bytes of events a task may keep in memory during a long wait, if it has skipped later ones after failed
 /// writes and left them in the journal. If it kept none, it would have to read and skip all of these again.
 const MAX_KEPT_BYTES: usize = 128 * 1_024;
 /// If an Ingestor's writes have to wait for longer than this, its events are dropped from memory and read from the
-/// journal again later. The wait for more events to count in one write, [`COALESCE`](super::COALESCE), is shorter.
+/// journal again later. The wait for more events to count in one write, [`super::COALESCE_FOR`], is shorter.
 const LONG_WAIT: Duration = Duration::from_millis(1_500);
 /// As `LONG_WAIT`, but after failed writes: before longer waits, events leave memory and are read again later.
 const LONG_HELD_WAIT: Duration = Duration::from_millis(250);
@@ -30,7 +30,7 @@ impl Queue {
         if std::mem::replace(&mut self.seen_recoveries, recoveries) != recoveries {
             self.window.wake_all();
         }
-        if may_write && self.parked.is_some_and(|until| until.is_some()) {
+        if may_write && self.parked.is_some_and(|parked| parked.until.is_some()) {
             self.parked = None;
         }
     }
@@ -70,22 +70,15 @@ impl Queue {
             let can_write = self.phase != Phase::Closing
                 && self.window.has_ready(now)
                 && self.paced_until.is_none();
-            if can_write && !self.account.lock().pace.is_paused() {
-                return false;
-            }
-            return true;
+            return !can_write || self.account.lock().pace.is_paused();
         }
         let is_done = self.window.is_empty() && self.is_caught_up && self.parked.is_none();
         if !is_done {
             return false;
         }
-        if self
-            .shared
-            .slots
-            .leave_if_idle(&self.uid, self.claimed.log.id)
-        {
-            let runs_elsewhere = self.shared.slots.is_running(&self.uid);
-            if !runs_elsewhere && self.shared.ingestors.get(&self.uid).is_none() {
+        let slots = &self.shared.slots;
+        if slots.leave_if_idle(&self.uid, self.claimed.log.id) {
+            if !slots.is_running(&self.uid) && self.shared.ingestors.get(&self.uid).is_none() {
                 self.shared.accounts.close(&self.uid);
             }
             return true;
@@ -98,30 +91,24 @@ impl Queue {
 
     pub(super) fn next_wake(&self) -> Option<Instant> {
         if let Some(parked) = self.parked {
-            return parked;
+            return parked.until;
         }
         let closes_at = match self.phase {
             Phase::Flushing(until) => Some(until),
             Phase::Running | Phase::Closing => None,
         };
-        let times = [
-            self.window.next_wake(),
-            self.paced_until,
-            self.retry_at,
-            closes_at,
-        ];
+        let lane_wakes_at = self.window.next_wake();
+        let times = [lane_wakes_at, self.paced_until, self.retry_at, closes_at];
         times.into_iter().flatten().min()
     }
 
-    /// Gives back the memory reserved for this task's events, if all of them wait after failed writes, so that it
-    /// can read events for other Observations. It still keeps a few events. Returns false if it has too many for
-    /// that, or if too many tasks already keep events without a reservation.
+    /// Gives back the queue's memory reservation if all its events wait after failed writes, so that it can read events
+    /// for other Observations. Returns false if it keeps too many events for that, or too many queues do so.
     pub(super) fn try_release_memory(&mut self, now: Instant) -> bool {
         if self.is_busy() || self.window.has_ready(now) {
             return false;
         }
-        let account = Arc::clone(&self.account);
-        let ledger = account.lock();
+        let ledger = self.account.lock();
         self.window
             .pass_over(|name| ledger.holds.attempts(name) > 0);
         drop(ledger);
@@ -129,9 +116,8 @@ impl Queue {
             return false;
         }
         if self.unbudgeted_permit.is_none() {
-            self.unbudgeted_permit = Arc::clone(&self.claimed.log.unbudgeted_queues)
-                .try_acquire_owned()
-                .ok();
+            let permits = Arc::clone(&self.claimed.log.unbudgeted_queues);
+            self.unbudgeted_permit = permits.try_acquire_owned().ok();
         }
         if self.unbudgeted_permit.is_some() {
             self.memory = None;
@@ -154,9 +140,8 @@ impl Queue {
         let is_long_wait = wake_at.is_some_and(|at| at > now + long_wait);
         // Records are kept only while nobody waits for the room that they take.
         let is_memory_short = self.claimed.log.memory_budget.available_permits() == 0;
-        let keeps_records = self.window.passed_over() > 0
-            && self.window.bytes() <= MAX_KEPT_BYTES
-            && !is_memory_short;
+        let is_small = self.window.bytes() <= MAX_KEPT_BYTES;
+        let keeps_records = self.window.passed_over() > 0 && is_small && !is_memory_short;
         if is_paused || (!can_write && is_long_wait && !keeps_records) {
             self.window.clear();
             self.memory = None;
@@ -165,7 +150,8 @@ impl Queue {
             self.permit = None;
             self.cursor = None;
             self.is_caught_up = false;
-            self.parked = Some(if is_paused { None } else { wake_at });
+            let until = wake_at.filter(|_| !is_paused);
+            self.parked = Some(Parked { until });
         }
     }
 }

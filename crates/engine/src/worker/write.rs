@@ -7,11 +7,10 @@ use tracing::{info, warn};
 
 use super::{BATCH_ITEMS, COALESCE_FOR, MAX_WRITES, Phase, Queue, is_full, tenant};
 use crate::{
-    queue::Batch,
+    queue::{Batch, Work},
     writer::{Scope, Trouble, Written},
 };
 use base::Position;
-use decide::pipeline::DedupKind;
 use pacing::{account::Account, hold::Failed, pace::Permission};
 
 impl Queue {
@@ -32,10 +31,8 @@ impl Queue {
             };
             let mut ledger = account.lock();
             let holds = &ledger.holds;
-            let batch = self
-                .window
-                .take(now, BATCH_ITEMS, |name| holds.attempts(name));
-            let Some(batch) = batch else {
+            let failures = |name: &str| holds.attempts(name);
+            let Some(batch) = self.window.take(now, BATCH_ITEMS, failures) else {
                 return;
             };
             if let Some(until) = holds.wait(now, &batch.name) {
@@ -48,8 +45,7 @@ impl Queue {
             let (shared, in_flight) = (Arc::clone(&self.shared), account.begin_write());
             let write = async move {
                 let writer = if permit.is_probe() {
-                    // A probe shows one Ingestor's troubles, which are known, so the server's width
-                    // stays.
+                    // A probe shows one Ingestor's troubles, which are known, so the limiter's width stays.
                     &shared.writer.probing()
                 } else {
                     &shared.writer
@@ -63,9 +59,8 @@ impl Queue {
         self.permit = None;
     }
 
-    /// Returns whether to write an Observation now. One must be ready, this core must be allowed to write, and
-    /// `maxPerMinute` and the writes of other Ingestors must leave room. If all its writes have failed, an Ingestor
-    /// may have only one under way, as a trial.
+    /// Returns whether a write may begin now: an Observation is ready, the write gate is open, and the holds,
+    /// `maxPerMinute` and the writes of other Ingestors leave room.
     fn may_write(&mut self, now: Instant, account: &Account) -> bool {
         // A queue isn't told when a write in another log ends, so it must not wait for one: its
         // first write is always allowed.
@@ -98,46 +93,44 @@ impl Queue {
 
     pub(super) fn on_written(&mut self, batch: Batch, written: Written) {
         let now = self.shared.clock.instant();
-        let is_aggregate = batch
-            .items
-            .first()
-            .is_some_and(|work| matches!(work.item.dedup, DedupKind::Aggregate { .. }));
+        let is_aggregate = batch.items.first().is_some_and(Work::is_aggregate);
         if written.singly {
             self.window.singly(&batch.name);
         }
-        if !written.ends.is_empty() {
-            let has_recovered = {
-                let mut ledger = self.account.lock();
-                let has_recovered = ledger.holds.succeeded(&batch.name);
-                ledger.freed += u64::from(has_recovered);
-                has_recovered
-            };
-            if has_recovered {
-                info!(ingestor = %self.uid, "writes continue");
-                self.window.wake_all();
-                self.shared
-                    .slots
-                    .wake_others(&self.uid, self.claimed.log.id);
-            }
-            if let Some(first) = self.window.let_in(&batch.name) {
-                // A fetch that is under way began behind the records that were passed over.
-                self.fetching = None;
-                self.cursor = first.0.checked_sub(1).map(Position);
-                self.is_caught_up = false;
-            }
+        let has_progress = !written.ends.is_empty();
+        if has_progress {
+            self.on_name_written(&batch.name);
         }
         if let Some(trouble) = &written.trouble {
             self.hold_writes(&batch.name, trouble);
         }
         let has_full_batch = self.window.waiting(&batch.name) >= BATCH_ITEMS;
-        let coalesce =
-            is_aggregate && !written.ends.is_empty() && !self.is_draining() && !has_full_batch;
+        let coalesce = is_aggregate && has_progress && !self.is_draining() && !has_full_batch;
         let until = coalesce.then(|| now + COALESCE_FOR);
         self.window.finished(batch, written.ends, until);
     }
 
-    /// Ends the wait of Observations whose next write was only delayed to count more events, if no more can join:
-    /// the write has as many as it may, or no more events fit into memory.
+    /// Ends the holds that a successful write of this Observation disproves, and has its skipped events read again.
+    fn on_name_written(&mut self, name: &str) {
+        let mut ledger = self.account.lock();
+        let has_recovered = ledger.holds.succeeded(name);
+        ledger.freed += u64::from(has_recovered);
+        drop(ledger);
+        if has_recovered {
+            info!(ingestor = %self.uid, "writes continue");
+            self.window.wake_all();
+            let log = self.claimed.log.id;
+            self.shared.slots.wake_others(&self.uid, log);
+        }
+        if let Some(first_skipped) = self.window.let_in(name) {
+            // A fetch that is under way began behind the records that were skipped.
+            self.fetching = None;
+            self.cursor = first_skipped.0.checked_sub(1).map(Position);
+            self.is_caught_up = false;
+        }
+    }
+
+    /// Ends the wait of Observations that only gather items, if no more can join: their batch or the window is full.
     pub(super) fn wake_gathered(&mut self) {
         let is_window_full = is_full(&self.window);
         self.window

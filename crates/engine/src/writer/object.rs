@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use serde_json::{Map, Value};
 
 use crate::queue::Work;
@@ -53,8 +52,7 @@ pub(super) fn with_own_id(work: &Work) -> Option<Work> {
     })
 }
 
-/// Returns the event with the name of the Observation that follows the one with the UID `previous_uid`: see
-/// [`names::after`].
+/// Returns the item with the name of the Observation that follows another one: see [`names::after`].
 pub(super) fn with_next_name(work: &Work, previous_uid: &str) -> Option<Work> {
     let item = Item {
         name: names::after(&naming_identity(&work.item)?, previous_uid),
@@ -91,47 +89,40 @@ pub(super) fn with_sum<'a>(
 /// value, and the same namespace and labels. If it is refused too, the event isn't the reason.
 pub(super) fn plain_probe(work: &Work) -> (String, Bytes) {
     let epoch_time = Time(Timestamp::UNIX_EPOCH);
-    let mut details = Map::new();
-    details.insert("plain".to_owned(), Value::Bool(true));
-    let mut object = Observation::new(
-        &plain_name(&work.item.name),
-        ObservationSpec {
-            source: "plain".to_owned(),
-            category: Category::Operations,
-            severity: Severity::Info,
-            event_type: "plain".to_owned(),
-            detected_at: epoch_time.clone(),
-            // An older CRD would refuse the field, and the whole Ingestor would wait.
-            ended: None,
-            resource: Some(Resource {
-                api_version: Some("v1".to_owned()),
-                kind: Some("ConfigMap".to_owned()),
-                namespace: Some(work.home.namespace.to_string()),
-                name: Some("plain".to_owned()),
-            }),
-            details,
-            count: 1,
-            first_seen: Some(epoch_time.clone()),
-            last_seen: Some(epoch_time),
-            applied: vec![Applied {
-                log: work.id.record.log.to_string(),
-                position: 1,
-                index: 0,
-            }],
-            ttl_seconds_after_creation: Some(3_600),
-        },
-    );
+    let spec = ObservationSpec {
+        source: "plain".to_owned(),
+        category: Category::Operations,
+        severity: Severity::Info,
+        event_type: "plain".to_owned(),
+        detected_at: epoch_time.clone(),
+        // An older CRD would refuse the field, and the whole Ingestor would wait.
+        ended: None,
+        resource: Some(Resource {
+            api_version: Some("v1".to_owned()),
+            kind: Some("ConfigMap".to_owned()),
+            namespace: Some(work.home.namespace.to_string()),
+            name: Some("plain".to_owned()),
+        }),
+        details: Map::from_iter([("plain".to_owned(), Value::Bool(true))]),
+        count: 1,
+        first_seen: Some(epoch_time.clone()),
+        last_seen: Some(epoch_time),
+        applied: vec![Applied {
+            log: work.id.record.log.to_string(),
+            position: 1,
+            index: 0,
+        }],
+        ttl_seconds_after_creation: Some(3_600),
+    };
+    let name = plain_name(&work.item.name);
+    let mut object = Observation::new(&name, spec);
     object.metadata.namespace = Some(work.home.namespace.to_string());
     object.metadata.labels = Some(work.item.labels.clone());
     let kept_names = [RECORD, PAYLOAD, INGESTOR_UID, RECEIVED_AT, WINDOW_END];
-    let annotations = work.item.annotations.iter();
-    let annotations = annotations.filter(|(name, _)| kept_names.contains(&name.as_str()));
-    object.metadata.annotations = Some(
-        annotations
-            .map(|(name, value)| (name.clone(), value.clone()))
-            .collect(),
-    );
-    (plain_name(&work.item.name), to_json(&object))
+    let mut annotations = work.item.annotations.clone();
+    annotations.retain(|name, _| kept_names.contains(&name.as_str()));
+    object.metadata.annotations = Some(annotations);
+    (name, to_json(&object))
 }
 
 /// Returns a name for the minimal Observation that is sent as a test. No real one has this name, since real names
