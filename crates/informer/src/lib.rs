@@ -75,8 +75,7 @@ enum Watch {
     Shared(Reader),
 }
 
-/// An answer or a change from the API server that wasn't processed yet. It is for the informer's `Feed`, which
-/// decides what to request next and which objects become events.
+/// An answer or a change from the API server that [`Informer::take`] hasn't processed yet.
 #[derive(Debug)]
 pub enum InformerEvent {
     Answer(Answer),

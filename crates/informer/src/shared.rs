@@ -18,8 +18,7 @@ use resources::objects::Objects;
 /// its reader takes for granted that it was told of all that had changed before it began to read.
 const MIN_REMAINING: Duration = Duration::from_secs(15);
 
-/// Watches of the API server that informers share. An informer that reads more slowly than others gets a watch of its
-/// own.
+/// Watches of the API server that informers share. One that reads more slowly than others gets a watch of its own.
 #[derive(Clone, Debug, Default)]
 pub struct SharedWatches(Arc<Mutex<Vec<Weak<SharedWatch>>>>);
 
@@ -104,10 +103,8 @@ impl Reader {
         let recent = watch.recent.subscribe();
         let next_index = {
             let recent = recent.borrow();
-            let is_open = !matches!(
-                recent.changes.back(),
-                Some(None | Some(WatchEvent::Error { .. }))
-            );
+            let last = recent.changes.back();
+            let is_open = !matches!(last, Some(None | Some(WatchEvent::Error { .. })));
             (is_open && recent.complete_after <= after).then_some(recent.dropped)?
         };
         Some(Self {
@@ -118,7 +115,6 @@ impl Reader {
         })
     }
 
-    /// Returns when the watch was opened.
     pub(super) fn opened_at(&self) -> Instant {
         self.watch.opened_at
     }
@@ -137,7 +133,9 @@ impl Reader {
                         let change = match read_event(&mut lines).await {
                             InformerEvent::Change(change) => Some(change),
                             InformerEvent::End => None,
-                            other @ (InformerEvent::Failed(_) | InformerEvent::Answer(_)) => Some(retry_event(format!("{other:?}"))),
+                            other @ (InformerEvent::Failed(_) | InformerEvent::Answer(_)) => {
+                                Some(retry_event(format!("{other:?}")))
+                            }
                         };
                         self.watch.recent.send_modify(|recent| recent.push(change));
                     }
@@ -156,16 +154,11 @@ impl Reader {
             };
             let change = recent.changes.get(offset)?;
             self.next_index += 1;
-            if change
-                .as_ref()
-                .and_then(version)
-                .is_none_or(|version| version > self.after_version)
-            {
-                return Some(
-                    change
-                        .clone()
-                        .map_or(InformerEvent::End, InformerEvent::Change),
-                );
+            let Some(change) = change else {
+                return Some(InformerEvent::End);
+            };
+            if version(change).is_none_or(|version| version > self.after_version) {
+                return Some(InformerEvent::Change(change.clone()));
             }
         }
     }

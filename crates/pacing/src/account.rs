@@ -18,8 +18,7 @@ use crate::{
     pace::{Pace, Permission},
 };
 
-/// State that a core keeps of the writes of each Ingestor's Observations, such as how many are allowed in a minute,
-/// and which have failed. It takes about 300 bytes for each Ingestor, and is removed together with the Ingestor.
+/// The account of each Ingestor. One takes about 300 bytes, and is removed together with its Ingestor.
 #[derive(Debug, Default)]
 pub struct Accounts {
     by_uid: Mutex<HashMap<IngestorUid, Arc<Account>>>,
@@ -31,8 +30,7 @@ pub struct Account {
     writes_in_flight: AtomicUsize,
 }
 
-/// Marks a write of one of the Ingestor's Observations as under way, as long as this value exists. Writes are
-/// counted together, whichever journal their events come from.
+/// Counts a write of the Ingestor as under way, as long as this value exists.
 #[derive(Debug)]
 pub struct Writing {
     account: Arc<Account>,
@@ -40,23 +38,20 @@ pub struct Writing {
 
 impl Drop for Writing {
     fn drop(&mut self) {
-        self.account
-            .writes_in_flight
-            .fetch_sub(1, Ordering::Relaxed);
+        let in_flight = &self.account.writes_in_flight;
+        in_flight.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-/// A core's memory of one Ingestor: its rate of writes, failed writes and last errors. [`Account::lock`] gives
-/// access to it.
+/// A core's memory of one Ingestor: its rate of writes, failed writes and last errors.
 #[derive(Debug, Default)]
 pub struct Ledger {
     /// Enforces `maxPerMinute` of the Ingestor's spec.
     pub pace: Pace,
     /// Observations of the Ingestor that have to wait after failed writes: some of them, or all.
     pub holds: Holds,
-    /// How many times the Ingestor's writes have begun to work again after all of them had failed. A core has one
-    /// task for each journal with events of the Ingestor, and each task remembers this number. If it has risen, the
-    /// writes work for another task, so this one tries its own again, too.
+    /// How often writes have worked again after all had failed. The Ingestor has a queue for each journal, and each
+    /// that sees this number rise tries its own writes again.
     pub freed: u64,
     /// Journals from which no more events of the Ingestor are read for now, because too many already wait after
     /// failed writes. Until that changes, the Ingestor's other Observations have to wait, too.
@@ -79,15 +74,12 @@ pub struct RecentFailure {
     pub spec: Option<SpecDigest>,
 }
 
-/// Summary of several Ingestors' writes: how many Ingestors have failed ones, which ones wait for something other
-/// than this core, and how long the events of all others have waited for it.
+/// Summary of several Ingestors' writes, for metrics.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct WriteSummary {
-    /// Number of Ingestors with failed writes that wait for another try. It is enough if the writes of a single
-    /// Observation wait.
+    /// Number of Ingestors of which at least one write waits after a failure.
     pub held: usize,
-    /// Ingestors whose events wait for something other than this core: they are paused, at their `maxPerMinute`, or
-    /// all their writes have failed.
+    /// Ingestors whose events wait for something other than this core: they are paused, at their pace, or held.
     pub idle: Vec<IngestorUid>,
     /// When the oldest event was accepted that only waits until this core gets to it. Events of Ingestors in
     /// `idle`, or with a failed write, don't count, since they may wait for something else.
@@ -95,27 +87,20 @@ pub struct WriteSummary {
 }
 
 impl Accounts {
-    /// Returns the account of an Ingestor: its rate of writes, failed writes and last errors. Creates it if there
-    /// is none.
-    #[must_use]
     pub fn get_or_create(&self, uid: &IngestorUid) -> Arc<Account> {
         Arc::clone(self.by_uid.lock().entry(uid.clone()).or_default())
     }
 
-    #[must_use]
     pub fn find(&self, uid: &IngestorUid) -> Option<Arc<Account>> {
         self.by_uid.lock().get(uid).cloned()
     }
 
-    /// Forgets the rate of writes, failed writes and last errors of an Ingestor that is gone and has no work.
+    /// Removes the account of an Ingestor that is gone and has no work.
     pub fn close(&self, uid: &IngestorUid) {
         self.by_uid.lock().remove(uid);
     }
 
-    /// Returns a summary of these Ingestors' writes: how many Ingestors have failed ones, and which ones wait for
-    /// something other than this core, such as their `maxPerMinute`. For all other Ingestors together, it has the
-    /// time when their oldest event was accepted.
-    #[must_use]
+    /// Returns which of these Ingestors are held or blocked, and when the oldest event of the others was accepted.
     pub fn summary<'a>(
         &self,
         ingestors: impl IntoIterator<Item = &'a IngestorUid>,
@@ -141,7 +126,6 @@ impl Accounts {
 }
 
 impl Account {
-    /// Counts a write of the Ingestor's Observations as under way until the returned value is dropped.
     #[must_use]
     pub fn begin_write(self: &Arc<Self>) -> Writing {
         self.writes_in_flight.fetch_add(1, Ordering::Relaxed);
@@ -150,14 +134,11 @@ impl Account {
         }
     }
 
-    /// Returns how many writes of the Ingestor's Observations are under way, over all journals.
-    #[must_use]
     pub fn writes_in_flight(&self) -> usize {
         self.writes_in_flight.load(Ordering::Relaxed)
     }
 
-    /// Locks what this account has stored about the Ingestor, such as its rate of writes and its failed writes. The
-    /// guard must not be held across an await.
+    /// Locks the ledger. The guard must not be held across an await.
     pub fn lock(&self) -> MutexGuard<'_, Ledger> {
         self.ledger.lock()
     }

@@ -5,26 +5,23 @@
 //! wait is over, of a name that failed least; what succeeds sets it free.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
 
 use base::with_names;
 
-/// Wait after the first failed write of an Observation. It doubles with each further failure, up to
-/// [`HoldReason::longest_wait`].
+/// Wait after the first failed write. It doubles with each further one, up to [`HoldReason::longest_wait`].
 const FIRST_WAIT: Duration = Duration::from_millis(100);
 
 /// Number of Observation names whose writes fail, with no success in between, after which all writes of the
 /// Ingestor wait: one is bad luck, two may be a coincidence.
 const NAMES_TO_HOLD_ALL: usize = 3;
 
-/// Longest wait that the API server may ask for. Longer ones are cut, so that a mistaken header can't stop an
-/// Ingestor for a day.
+/// Longest wait that the API server may ask for, so that a mistaken header can't stop an Ingestor for a day.
 const MAX_RETRY_AFTER: Duration = Duration::from_mins(2);
 
-/// Maximum number of an Ingestor's Observations that may wait after failed writes while its others are still
-/// written. If more of them fail, all writes of the Ingestor wait, so that memory is bounded.
+/// Maximum number of Observations that are held one by one. Beyond it the Ingestor is held, so memory is bounded.
 const MAX_HELD_NAMES: usize = 64;
 
 with_names! {
@@ -62,9 +59,7 @@ with_names! {
 }
 
 impl HoldReason {
-    /// Returns whether a write has failed because the API server is overloaded or can't be reached, and not because
-    /// of what was written. Such a problem mostly ends within moments, and the core should make fewer writes until
-    /// then.
+    /// Returns whether the API server is overloaded or can't be reached, whatever was written.
     #[must_use]
     pub const fn is_load(self) -> bool {
         match self {
@@ -108,7 +103,7 @@ pub struct Holds {
     ingestor_hold: Option<Hold>,
     name_holds: BTreeMap<String, Hold>,
     /// Names of the Observations whose writes have failed since the last success.
-    failed_in_a_row: Vec<String>,
+    failed_in_a_row: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -170,9 +165,8 @@ pub fn backoff(attempts: u32, max_wait: Duration, jitter: f64) -> Duration {
 }
 
 impl Holds {
-    /// Records that a write of the Observation `name` failed for a reason that may concern it alone, so that only
-    /// its own writes wait. If too many Observations fail, all writes of the Ingestor wait. Returns this common
-    /// pause if it has just begun.
+    /// Holds the Observation `name` after a failure that may concern it alone. If too many fail, holds the whole
+    /// Ingestor, and returns that hold if it is new.
     pub fn name_failed(
         &mut self,
         now: Instant,
@@ -182,27 +176,20 @@ impl Holds {
     ) -> Option<&Hold> {
         let hold = Hold::next(self.name_holds.get(name), now, failed, jitter);
         self.name_holds.insert(name.to_owned(), hold);
-        if !self
-            .failed_in_a_row
-            .iter()
-            .any(|failed_name| failed_name == name)
-        {
-            self.failed_in_a_row.push(name.to_owned());
-        }
+        self.failed_in_a_row.insert(name.to_owned());
         let too_many = self.name_holds.len() > MAX_HELD_NAMES;
         if too_many {
             self.evict_least_failed();
         }
         let must_hold_all = self.failed_in_a_row.len() >= NAMES_TO_HOLD_ALL || too_many;
-        (must_hold_all || self.ingestor_hold.is_some())
-            .then(|| self.ingestor_failed(now, failed, jitter))
-            .flatten()
+        if !must_hold_all && !self.holds_all() {
+            return None;
+        }
+        self.ingestor_failed(now, failed, jitter)
     }
 
-    /// Records that a write failed for a reason that concerns all writes of the Ingestor, so that all of them wait.
-    /// Returns this pause if it has just begun; `None`: they were waiting already.
-    ///
-    /// Failures of writes that were under way together are one attempt, not many.
+    /// Holds all writes of the Ingestor after a failure, and returns the hold if it is new. Failures of writes that
+    /// were under way together are one attempt, not many.
     pub fn ingestor_failed(
         &mut self,
         now: Instant,
@@ -218,8 +205,7 @@ impl Holds {
         self.ingestor_hold.as_ref().filter(|_| is_new)
     }
 
-    /// Records that the API server accepted a write of the Observation `name`. Returns whether that ended a pause
-    /// for all writes of the Ingestor.
+    /// Records a successful write of the Observation `name`. Returns whether that ended a hold of the Ingestor.
     pub fn succeeded(&mut self, name: &str) -> bool {
         self.name_holds.remove(name);
         self.failed_in_a_row.clear();
@@ -234,9 +220,8 @@ impl Holds {
         ingestor.max(named).filter(|until| *until > now)
     }
 
-    /// Returns how many writes of the Observation `name` have failed in a row. While all writes of an Ingestor
-    /// wait, the Observation with the fewest failures is tried first, so that a few bad ones can't stop a healthy
-    /// Ingestor.
+    /// Returns how many writes of the Observation `name` have failed in a row. A held Ingestor first tries the one with
+    /// the fewest, so that a few bad ones can't stop it.
     #[must_use]
     pub fn attempts(&self, name: &str) -> u32 {
         self.name_holds.get(name).map_or(0, |hold| hold.attempts)
@@ -255,27 +240,20 @@ impl Holds {
         self.ingestor_hold.is_some()
     }
 
-    /// Returns how many writes of the Ingestor may be under way at once. If failures have stopped all its writes,
-    /// it is one, which tests whether they work again. Otherwise it is `usual`.
+    /// Returns how many writes may be under way at once: `usual`, or one probe while the Ingestor is held.
     #[must_use]
     pub const fn width(&self, usual: usize) -> usize {
-        if self.ingestor_hold.is_some() {
-            1
-        } else {
-            usual
-        }
+        if self.holds_all() { 1 } else { usual }
     }
 
-    /// Returns the wait to report in the Ingestor's status, if any writes have to wait after failures. That is the
-    /// wait for all the Ingestor's Observations, if there is one, or else that of the Observation whose writes have
-    /// failed most often.
+    /// Returns the hold to report in the status: that of the Ingestor, or else the one with the most failed attempts.
     #[must_use]
     pub fn worst(&self) -> Option<&Hold> {
         let worst_name = || self.name_holds.values().max_by_key(|hold| hold.attempts);
         self.ingestor_hold.as_ref().or_else(worst_name)
     }
 
-    /// Returns true if all Observations of the Ingestor may be written, and none has to wait after a failed write.
+    /// Returns whether no write is held.
     #[must_use]
     pub fn is_free(&self) -> bool {
         self.ingestor_hold.is_none() && self.name_holds.is_empty()

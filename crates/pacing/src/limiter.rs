@@ -6,21 +6,17 @@
 //! can't either. It has at most `SHARE_FACTOR` times as many writes under way as it leaves places free,
 //! and once it is held, it tries again from a separate pool.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use base::time::Clock;
+use base::{time::Clock, wait::sleep_until};
 
 use crate::pace::{Signal, Width};
 
-/// Keeps one Ingestor from using all the writes that a core may have under way at once: it may have at most this
-/// many times as many as are still free. If there may be 90 writes, one busy Ingestor gets 72 of them, and two get
-/// 40 each. So another Ingestor can always begin a write at once.
+/// An Ingestor may have at most this many times as many writes under way as are still free. Of 90 writes, one busy
+/// Ingestor gets 72, and two get 40 each. So another Ingestor can always begin a write at once.
 const SHARE_FACTOR: usize = 4;
 
 /// Maximum number of trial writes under way, which test whether writes of a failing Ingestor work again. There are
@@ -39,11 +35,9 @@ pub struct Limiter {
 #[derive(Debug)]
 struct State {
     width: Width,
-    /// How many writes may be under way at once. This is the number of permits, free or in use, without those that
-    /// will be destroyed after their use (`debt`).
+    /// How many writes may be under way at once: the number of permits, free or in use, without `surplus`.
     limit: usize,
-    /// Number of permits that are still in use, but too many since fewer writes may be under way at once than
-    /// before. When their writes end, they are destroyed instead of used again.
+    /// Number of permits in use that are too many since `limit` has shrunk. They are destroyed when their writes end.
     surplus: usize,
     in_use: usize,
     paused_until: Option<Instant>,
@@ -66,8 +60,7 @@ impl Permit {
 }
 
 impl Limiter {
-    /// Creates a limiter for the writes that a core makes to the API server at once. It begins with the moderate
-    /// number of [`Width::new`], and adapts it to how fast the server answers.
+    /// Creates a limiter that begins with [`Width::new`], and adapts to how fast the server answers.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
         let width = Width::new();
@@ -86,8 +79,7 @@ impl Limiter {
         })
     }
 
-    /// Waits until another write to the API server may begin. Cancel-safe; a caller that cancels and calls again
-    /// waits at the end of the line.
+    /// Waits until another write may begin. Cancel-safe, but a caller that cancels loses its place in the line.
     pub async fn acquire(self: Arc<Self>) -> Permit {
         let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
         self.wait_out_pause().await;
@@ -111,8 +103,8 @@ impl Limiter {
         }
     }
 
-    /// Returns whether an Ingestor with `in_flight` writes under way may begin another. It may always begin its first
-    /// one. It may begin more only while enough writes are left for other Ingestors.
+    /// Returns whether an Ingestor with `in_flight` writes may begin another: its first always, others if enough are
+    /// left.
     #[must_use]
     pub fn has_room_for(&self, in_flight: usize) -> bool {
         if in_flight == 0 {
@@ -124,8 +116,9 @@ impl Limiter {
     }
 
     async fn wait_out_pause(&self) {
-        while let Some(wait) = self.remaining_pause() {
-            tokio::time::sleep(wait).await;
+        let paused_until = || self.state.lock().paused_until;
+        while let Some(until) = paused_until().filter(|until| *until > self.clock.instant()) {
+            sleep_until(&*self.clock, Some(until)).await;
         }
     }
 
@@ -157,17 +150,10 @@ impl Limiter {
         self.state.lock().limit
     }
 
-    /// Returns how many writes to the API server are under way, without the trial writes that test whether a
-    /// failing Ingestor works again.
+    /// Returns how many writes are under way, without trial writes.
     #[must_use]
     pub fn in_use(&self) -> usize {
         self.state.lock().in_use
-    }
-
-    fn remaining_pause(&self) -> Option<Duration> {
-        let until = self.state.lock().paused_until?;
-        let remaining = until.saturating_duration_since(self.clock.instant());
-        (remaining > Duration::ZERO).then_some(remaining)
     }
 }
 
@@ -189,6 +175,8 @@ impl Drop for Permit {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use base::{Millis, testing::clock::RuntimeClock};
 

@@ -78,8 +78,8 @@ impl Pace {
         let end = now + span + burst(per_minute);
         let start = self.full_at.map_or(now, |full_at| full_at.max(now));
         let available = end.saturating_duration_since(start);
-        u32::try_from(available.as_nanos() / interval.as_nanos().max(1))
-            .map_or(max_writes, |n| n.min(max_writes))
+        let writes = available.as_nanos() / interval.as_nanos().max(1);
+        u32::try_from(writes).unwrap_or(u32::MAX).min(max_writes)
     }
 }
 
@@ -98,8 +98,7 @@ pub struct Width {
     limit: f64,
     /// Moving mean of the API server's response time, in seconds.
     latency: Option<f64>,
-    /// The number of writes at once isn't decreased again before this time, so that calls that were under way at
-    /// the last decrease are answered first.
+    /// The limit doesn't shrink again before this, so that calls from before the last decrease are answered first.
     next_shrink_at: Option<Instant>,
 }
 
@@ -150,8 +149,7 @@ impl Width {
         self.limit as usize
     }
 
-    /// Adjusts the maximum number of writes at once to how the API server answered one call (`signal`). `in_use` is
-    /// how many writes were under way then. Returns the new maximum.
+    /// Adjusts the limit to the result of one call, during which `in_use` writes were under way. Returns the new limit.
     pub fn learn(&mut self, now: Instant, in_use: usize, signal: Signal) -> usize {
         match signal {
             Signal::Answered(took) => {

@@ -63,7 +63,6 @@ impl Count {
 }
 
 impl StorageLimit {
-    #[must_use]
     pub fn new(max: u64) -> Self {
         Self {
             max,
@@ -73,13 +72,11 @@ impl StorageLimit {
     }
 
     /// Returns how many Observations the cluster has, as far as this core knows.
-    #[must_use]
     pub const fn stored(&self) -> u64 {
         self.total.sum()
     }
 
     /// Returns the limit, from which on the namespaces with the most Observations wait.
-    #[must_use]
     pub const fn max(&self) -> u64 {
         self.max
     }
@@ -90,7 +87,6 @@ impl StorageLimit {
     }
 
     /// Returns whether the limit is near, and nobody has asked yet how many Observations the namespace has.
-    #[must_use]
     pub fn is_unknown(&self, namespace: &str) -> bool {
         self.is_near() && !self.namespaces.contains_key(namespace)
     }
@@ -98,22 +94,18 @@ impl StorageLimit {
     /// Returns how many Observations a namespace may hold at the moment.
     const fn share(&self) -> u64 {
         let hard_limit = self.max.saturating_add(self.max / RESERVE_DIVISOR);
-        hard_limit
-            .saturating_sub(self.stored())
-            .saturating_mul(RESERVE_DIVISOR)
+        let free = hard_limit.saturating_sub(self.stored());
+        free.saturating_mul(RESERVE_DIVISOR)
     }
 
     /// Returns whether the events of a namespace have to wait. Below the limit that is never so, since the share is
     /// larger than the limit there. A namespace that wasn't counted yet waits only if no room is left at all.
     pub fn holds_back(&mut self, namespace: &str) -> bool {
-        let share = self.share();
-        self.is_near()
-            && self
-                .namespaces
-                .entry(namespace.to_owned())
-                .or_default()
-                .sum()
-                >= share
+        if !self.is_near() {
+            return false;
+        }
+        let count = self.namespaces.entry(namespace.to_owned()).or_default();
+        count.sum() >= self.share()
     }
 
     /// Adds an Observation that this core has created.

@@ -1,5 +1,5 @@
 //! Reads and writes the Kubernetes objects that cores work on, with one module for each use. All calls go through
-//! [`ops::kube::call`].
+//! [`ops::kube::call`], and fail if the API server refuses them or gives no usable answer.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 

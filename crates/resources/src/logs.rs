@@ -21,8 +21,7 @@ const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(15);
 /// take 128 MiB at most.
 const MAX_LINE_BYTES: usize = 256 * 1024;
 
-/// Reads the logs of a namespace's containers. It impersonates a user, such as a service account of that namespace,
-/// and so can read only what this user may read.
+/// Reads the logs of a namespace's containers as an impersonated user, such as a service account of it.
 #[derive(Clone)]
 pub struct Logs {
     client: Client,
@@ -64,20 +63,20 @@ impl Logs {
             uri += "&sinceTime=";
             uri.extend(since.to_string().bytes().map(percent));
         }
-        for (is_set, parameter) in [
-            (log.follow, "&follow=true"),
-            (log.previous, "&previous=true"),
-        ] {
-            if is_set {
-                uri += parameter;
-            }
+        if log.follow {
+            uri += "&follow=true";
+        }
+        if log.previous {
+            uri += "&previous=true";
         }
         uri
     }
 
     async fn begin(&self, uri: String) -> Result<http::Response<Body>, Unread> {
         let call = Call::new(Verb::Get, "pods/log", uri);
-        let answer = call::begin(&self.client, &call, &self.users).await;
+        let answer = call::begin(&self.client, &call, &self.users);
+        let answer = tokio::time::timeout(FIRST_LINE_TIMEOUT, answer).await;
+        let answer = answer.map_err(|_elapsed| Unread::Quiet)?;
         let answer = answer.map_err(|_no_answer: Cause| Unread::Lost)?;
         match answer.status() {
             status if status.is_success() => Ok(answer),
@@ -92,23 +91,16 @@ impl Logs {
     /// # Errors
     /// The log has no line yet, the user may not read it, or the API server gives no usable answer.
     pub async fn open(self, log: Log) -> Result<Lines<Body>, Unread> {
-        let answer =
-            tokio::time::timeout(FIRST_LINE_TIMEOUT, self.begin(self.stream_uri(&log))).await;
-        let answer = answer.map_err(|_elapsed| Unread::Quiet)??;
+        let answer = self.begin(self.stream_uri(&log)).await?;
         let lines = Lines::new(answer.into_body()).cut_at(MAX_LINE_BYTES);
         // One that is followed may break off in the midst of a line without a sign of it, and is read again.
         Ok(lines.with_rest(!log.follow))
     }
 
-    /// Checks whether the impersonated user, such as a service account of the namespace, may read a container's
-    /// log.
-    ///
-    /// # Errors
-    /// The log can't be read, as in [`open`](Self::open).
+    /// Checks whether the impersonated user may read a container's log. Fails as [`Self::open`] does.
     pub async fn check(self, pod: Box<str>, container: Box<str>) -> Result<(), Unread> {
         let uri = self.uri(&pod, &container) + "&tailLines=0";
-        let answer = tokio::time::timeout(FIRST_LINE_TIMEOUT, self.begin(uri)).await;
-        answer.map_err(|_elapsed| Unread::Quiet)?.map(drop)
+        self.begin(uri).await.map(drop)
     }
 }
 
@@ -123,7 +115,7 @@ mod tests {
         let config = kube::Config::new("http://127.0.0.1:1".parse().unwrap());
         let client = Client::try_from(config).unwrap();
         let logs = Logs::new(client, "team".to_owned(), vec!["someone".to_owned()]);
-        let log = Log {
+        let mut log = Log {
             container: Container {
                 pod: "uid".into(),
                 name: "a".into(),
@@ -136,14 +128,7 @@ mod tests {
         let expected = "/api/v1/namespaces/team/pods/web-0/log?container=a&timestamps=true\
                         &sinceTime=2026-01-01T00%3A00%3A00Z";
         assert_eq!(logs.stream_uri(&log), format!("{expected}&follow=true"));
-        let before = Log {
-            previous: true,
-            follow: false,
-            ..log
-        };
-        assert_eq!(
-            logs.stream_uri(&before),
-            format!("{expected}&previous=true")
-        );
+        (log.previous, log.follow) = (true, false);
+        assert_eq!(logs.stream_uri(&log), format!("{expected}&previous=true"));
     }
 }

@@ -117,13 +117,11 @@ impl Which {
                 add("timeoutSeconds", &WATCH.as_secs().to_string());
             }
         }
-        for (name, selector) in [
-            ("labelSelector", &self.labels),
-            ("fieldSelector", &self.fields),
-        ] {
-            if !selector.is_empty() {
-                add(name, selector);
-            }
+        if !self.labels.is_empty() {
+            add("labelSelector", &self.labels);
+        }
+        if !self.fields.is_empty() {
+            add("fieldSelector", &self.fields);
         }
         uri
     }
@@ -156,24 +154,15 @@ impl Objects {
             ..which.clone()
         };
         let mut fields = self.which.fields.split(',');
-        let selects = |field: &str| {
-            other
-                .which
-                .fields
-                .split(',')
-                .any(|other_field| other_field == field)
-        };
+        let other_fields: Vec<_> = other.which.fields.split(',').collect();
         self.users == other.users
             && without_fields(&self.which) == without_fields(&other.which)
-            && fields.all(|field| field.is_empty() || selects(field))
+            && fields.all(|field| field.is_empty() || other_fields.contains(&field))
     }
 
     /// Sends a request and waits for the answer. For a watch, it waits for the beginning of the answer.
     pub async fn ask(self, ask: Ask) -> Answer {
-        match self.answer(&ask).await {
-            Ok(answer) => answer,
-            Err(failure) => Answer::Failed(failure),
-        }
+        self.answer(&ask).await.unwrap_or_else(Answer::Failed)
     }
 
     async fn answer(&self, ask: &Ask) -> Result<Answer, Failure> {
@@ -195,13 +184,11 @@ impl Objects {
         if !response.status().is_success() {
             return interpret_error(ask, response.status(), response.headers(), &body);
         }
-        let garbled = |error: object::Unreadable| Failure::Refused(error.to_string());
+        let page = || object::page(&body).map_err(|error| Failure::Refused(error.to_string()));
         Ok(match ask {
-            Ask::Look => Answer::Looked(object::page(&body).map_err(garbled)?.version),
-            Ask::Page { .. } => Answer::Listed(object::page(&body).map_err(garbled)?, body.len()),
-            Ask::Past { .. } => {
-                Answer::ListedBefore(object::page(&body).map_err(garbled)?, body.len())
-            }
+            Ask::Look => Answer::Looked(page()?.version),
+            Ask::Page { .. } => Answer::Listed(page()?, body.len()),
+            Ask::Past { .. } => Answer::ListedBefore(page()?, body.len()),
             Ask::Watch(_) => Answer::Watches(Lines::new(response.into_body())),
             Ask::Find => Answer::Found(find_resource(&body, &self.which.resource)),
         })
@@ -233,10 +220,8 @@ fn interpret_error(
         410 => {
             let status: Option<Status> = serde_json::from_slice(body).ok();
             let token = status.and_then(|status| status.metadata?.continue_);
-            let token = token.filter(|token| !token.is_empty());
-            Failure::Forgotten {
-                token: token.map(Into::into),
-            }
+            let token = token.filter(|token| !token.is_empty()).map(Into::into);
+            Failure::Forgotten { token }
         }
         // The right that is missing is this process's own.
         403 if cause.to_string().contains("cannot impersonate") => Failure::Denied {
@@ -267,6 +252,11 @@ fn find_resource(body: &[u8], resource: &str) -> Found {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const FIRST_PAGE: Ask = Ask::Page {
+        limit: 16,
+        token: None,
+    };
 
     fn which(namespace: Option<&str>) -> Which {
         Which {
@@ -319,11 +309,7 @@ mod tests {
         });
         let client = Client::new(service, "default");
         let objects = Objects::new(client, which(None), vec!["someone".to_owned()]);
-        let page = Ask::Page {
-            limit: 16,
-            token: None,
-        };
-        let answer = objects.ask(page).await;
+        let answer = objects.ask(FIRST_PAGE).await;
         assert!(matches!(answer, Answer::Failed(Failure::TooLong)));
     }
 
@@ -334,44 +320,23 @@ mod tests {
             interpret_error(ask, status, &HeaderMap::new(), body.as_bytes())
         };
         let token = r#"{"metadata":{"continue":"next"},"code":410}"#;
-        let forgotten = |text: Option<&str>| Failure::Forgotten {
-            token: text.map(Into::into),
-        };
-        let page = Ask::Page {
-            limit: 1,
-            token: None,
-        };
-        assert_eq!(
-            interpret(&page, 410, token).unwrap_err(),
-            forgotten(Some("next"))
-        );
-        assert_eq!(interpret(&page, 410, "{}").unwrap_err(), forgotten(None));
+        let forgotten = |token| Failure::Forgotten { token };
         let denied = |missing| Failure::Denied { missing };
-        assert_eq!(
-            interpret(&Ask::Watch(1), 403, "{}").unwrap_err(),
-            denied("watch")
-        );
-        assert_eq!(
-            interpret(&Ask::Look, 404, "{}").unwrap_err(),
-            denied("list")
-        );
         let own = r#"{"message":"User \"core\" cannot impersonate resource \"serviceaccounts\""}"#;
-        assert_eq!(
-            interpret(&Ask::Look, 403, own).unwrap_err(),
-            denied("impersonate")
-        );
-        assert!(matches!(
-            interpret(&page, 400, "{}"),
-            Err(Failure::Refused(_))
-        ));
-        assert!(matches!(
-            interpret(&page, 503, "{}"),
-            Err(Failure::Lost { .. })
-        ));
-        assert!(matches!(
-            interpret(&Ask::Find, 404, "{}"),
-            Ok(Answer::Found(Found::Nothing))
-        ));
+        for (ask, code, body, expected) in [
+            (FIRST_PAGE, 410, token, forgotten(Some("next".into()))),
+            (FIRST_PAGE, 410, "{}", forgotten(None)),
+            (Ask::Watch(1), 403, "{}", denied("watch")),
+            (Ask::Look, 404, "{}", denied("list")),
+            (Ask::Look, 403, own, denied("impersonate")),
+        ] {
+            assert_eq!(interpret(&ask, code, body).unwrap_err(), expected);
+        }
+        let failure = |code| interpret(&FIRST_PAGE, code, "{}").unwrap_err();
+        assert!(matches!(failure(400), Failure::Refused(_)));
+        assert!(matches!(failure(503), Failure::Lost { .. }));
+        let no_group = interpret(&Ask::Find, 404, "{}");
+        assert!(matches!(no_group, Ok(Answer::Found(Found::Nothing))));
     }
 
     #[test]

@@ -33,8 +33,7 @@ impl std::fmt::Debug for Observations {
     }
 }
 
-/// The part of an Observation that tells who made it. The rest of an answer, above all the managed fields, isn't
-/// decoded, because nothing uses it.
+/// The part of an Observation that tells who made it. The rest, above all the managed fields, isn't decoded.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Stored {
     pub metadata: StoredMeta,
@@ -64,13 +63,12 @@ pub struct Aging {
     pub spec: AgingSpec,
 }
 
-/// The part of an Observation's `spec` that is needed to delete old Observations. The rest isn't kept.
+/// The `spec` of an [`Aging`] Observation.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct AgingSpec {
     pub ttl_seconds_after_creation: Option<u32>,
-    /// If the Observation counts several events: the last event, or part of a split event, that it has counted from
-    /// each gateway's journal.
+    /// For an Observation that counts events: the last item that it has counted from each journal.
     pub applied: Vec<Applied>,
 }
 
@@ -115,9 +113,6 @@ impl Observations {
     }
 
     /// Creates the Observation whose JSON is `body`.
-    ///
-    /// # Errors
-    /// The API server refuses the Observation, or gives no usable answer.
     pub async fn create(
         &self,
         namespace: &str,
@@ -130,9 +125,6 @@ impl Observations {
     }
 
     /// Asks whether the API server would create the Observation whose JSON is `body`.
-    ///
-    /// # Errors
-    /// The API server would refuse the Observation, or gives no usable answer.
     pub async fn dry_run(&self, namespace: &str, name: &str, body: Bytes) -> Result<(), Failure> {
         let uri = create_uri(namespace) + "&dryRun=All";
         let call = call_with_body(Verb::DryRun, namespace, name, uri, body);
@@ -140,26 +132,16 @@ impl Observations {
     }
 
     /// Reads one Observation with a quorum read, never from a cache that may lag.
-    ///
-    /// # Errors
-    /// The Observation doesn't exist (404), or the API server gives no usable answer.
     pub async fn get(&self, namespace: &str, name: &str) -> Result<Observation, Failure> {
         call::send_for(&self.client, get_call(namespace, name)).await
     }
 
-    /// Reads one Observation as [`Self::get`] does, but only the part that tells who made it.
-    ///
-    /// # Errors
-    /// The Observation can't be read, as in [`Self::get`].
+    /// Reads one Observation as [`Self::get`] does, but decodes only the part that tells who made it.
     pub async fn look(&self, namespace: &str, name: &str) -> Result<Stored, Failure> {
         call::send_for(&self.client, get_call(namespace, name)).await
     }
 
-    /// Replaces the Observation if it still has the `resourceVersion` that `body` names.
-    ///
-    /// # Errors
-    /// The Observation has changed meanwhile (409), or the API server refuses the update for another reason or
-    /// gives no usable answer.
+    /// Replaces the Observation. Fails with 409 if it no longer has the `resourceVersion` that `body` names.
     pub async fn update(&self, namespace: &str, name: &str, body: Bytes) -> Result<(), Failure> {
         let query = format!("?fieldManager={FIELD_MANAGER}&fieldValidation=Strict");
         let uri = object_path(namespace, name) + &query;
@@ -168,38 +150,23 @@ impl Observations {
         stored.map(drop)
     }
 
-    /// Deletes the Observation if it still has this UID.
-    ///
-    /// # Errors
-    /// The Observation is gone (404), another one has its name (409), or the API server gives no usable answer.
+    /// Deletes the Observation that has this UID. Fails with 404 if it is gone, and 409 if another one has its name.
     pub async fn delete(&self, namespace: &str, name: &str, uid: &str) -> Result<(), Failure> {
         let options = json!({
             "apiVersion": "v1", "kind": "DeleteOptions", "preconditions": { "uid": uid },
         });
         let body = Bytes::from(options.to_string());
-        let call = call_with_body(
-            Verb::Delete,
-            namespace,
-            name,
-            object_path(namespace, name),
-            body,
-        );
+        let uri = object_path(namespace, name);
+        let call = call_with_body(Verb::Delete, namespace, name, uri, body);
         call::send(&self.client, call).await.map(drop)
     }
 
-    /// Reads one page of the Observations of all namespaces.
-    ///
-    /// # Errors
-    /// The token `token` is too old (410), or the API server gives no usable answer.
+    /// Reads one page of the Observations of all namespaces. Fails with 410 if `token` is too old.
     pub async fn page(&self, limit: u32, token: Option<&str>) -> Result<Page, Failure> {
         self.selected(None, "", limit, token).await
     }
 
-    /// Reads one page of the Observations of a namespace, or of all, that `query` selects, such as
-    /// `&labelSelector=a%3Db`.
-    ///
-    /// # Errors
-    /// The page can't be read, as in [`Self::page`].
+    /// Reads a page as [`Self::page`] does, of a namespace and with a `query` such as `&labelSelector=a%3Db`.
     pub async fn selected(
         &self,
         namespace: Option<&str>,
@@ -219,9 +186,6 @@ impl Observations {
     }
 
     /// Returns how many Observations a namespace has, or the cluster. Reads only one of them.
-    ///
-    /// # Errors
-    /// The API server gives no usable answer.
     pub async fn count(&self, namespace: Option<&str>) -> Result<u64, Failure> {
         // With a selector the API server wouldn't say how many remain.
         let page = self.selected(namespace, "", 1, None).await?;
@@ -229,42 +193,28 @@ impl Observations {
         Ok(u64::try_from(count).unwrap_or(u64::MAX))
     }
 
-    /// Opens `count` connections to the API server in advance, by as many cheap requests at once. They stay open
-    /// for later calls.
+    /// Opens `count` connections to the API server for later calls, by as many cheap requests at once.
     pub async fn connect(&self, count: usize) {
         let requests = (0..count).map(|_| {
             let call = Call::new(Verb::Get, "version", "/version");
             call::send(&self.client, call)
         });
-        // The answers don't matter: each came over a connection. One that can't be opened now is
-        // made later.
+        // The answers don't matter: each came over a connection. One that can't be opened now is made later.
         drop(join_all(requests).await);
     }
 
     /// Reads the UID of the namespace `name` with a quorum read.
-    ///
-    /// # Errors
-    /// The namespace doesn't exist (404), or the API server gives no usable answer.
     pub async fn namespace_uid(&self, name: &str) -> Result<String, Failure> {
-        let call = Call::new(
-            Verb::Get,
-            format!("namespace {name}"),
-            format!("{}/{name}", Namespace::url_path(&(), None)),
-        );
+        let uri = format!("{}/{name}", Namespace::url_path(&(), None));
+        let call = Call::new(Verb::Get, format!("namespace {name}"), uri);
         let namespace: Namespace = call::send_for(&self.client, call).await?;
         Ok(namespace.metadata.uid.unwrap_or_default())
     }
 
     /// Reads an Ingestor with a quorum read.
-    ///
-    /// # Errors
-    /// The Ingestor doesn't exist (404), or the API server gives no usable answer.
     pub async fn ingestor(&self, namespace: &str, name: &str) -> Result<Ingestor, Failure> {
-        let call = Call::new(
-            Verb::Get,
-            format!("ingestor {namespace}/{name}"),
-            format!("{}/{name}", Ingestor::url_path(&(), Some(namespace))),
-        );
+        let uri = format!("{}/{name}", Ingestor::url_path(&(), Some(namespace)));
+        let call = Call::new(Verb::Get, format!("ingestor {namespace}/{name}"), uri);
         call::send_for(&self.client, call).await
     }
 }
@@ -272,8 +222,7 @@ impl Observations {
 /// Converts a time to the type that Kubernetes objects use.
 #[must_use]
 pub fn time(at: Millis) -> MetaTime {
-    // Only a broken clock is beyond the year 9999 or before −9999; the epoch is then as good as
-    // any.
+    // Only a broken clock is beyond the year 9999 or before −9999; the epoch is then as good as any.
     MetaTime(Timestamp::from_millisecond(at.0).unwrap_or(Timestamp::UNIX_EPOCH))
 }
 
@@ -292,11 +241,8 @@ fn object_title(namespace: &str, name: &str) -> String {
 }
 
 fn get_call(namespace: &str, name: &str) -> Call {
-    Call::new(
-        Verb::Get,
-        object_title(namespace, name),
-        object_path(namespace, name),
-    )
+    let uri = object_path(namespace, name);
+    Call::new(Verb::Get, object_title(namespace, name), uri)
 }
 
 fn call_with_body(verb: Verb, namespace: &str, name: &str, uri: String, body: Bytes) -> Call {
@@ -321,10 +267,10 @@ mod tests {
         let (asked, together) = (Arc::new(AtomicUsize::new(0)), Arc::new(Barrier::new(4)));
         let counting = Arc::clone(&asked);
         let service = tower::service_fn(move |request: Request<Body>| {
-            let (asked, together) = (Arc::clone(&counting), Arc::clone(&together));
+            counting.fetch_add(1, Ordering::SeqCst);
+            let together = Arc::clone(&together);
             async move {
                 assert_eq!(request.uri().path(), "/version");
-                asked.fetch_add(1, Ordering::SeqCst);
                 // Would wait for ever if the requests came one after the other.
                 together.wait().await;
                 Ok::<_, std::convert::Infallible>(Response::new(Body::empty()))

@@ -72,17 +72,11 @@ pub async fn abandon(
     waiting: &[Waiting],
     backlog: i64,
 ) -> Result<Ingestor, Failure> {
-    let patch = json!({
-        "metadata": { "uid": target.uid, "resourceVersion": target.resource_version },
-        "status": { "waiting": non_empty(waiting), "backlog": backlog },
-    });
-    send(client, target, &patch).await
+    let status = json!({ "waiting": non_empty(waiting), "backlog": backlog });
+    send(client, target, &versioned_patch(target, status)).await
 }
 
-/// Replaces the status `before`, which was read with the object, by `after`, in the name of the replica `owner`.
-///
-/// # Errors
-/// The API server refuses the write, as in [`write()`].
+/// Replaces the status `before` by `after`, in the name of the replica `owner`. Fails as [`write()`] does.
 pub async fn replace<K, S>(
     client: &Client,
     target: &Target,
@@ -98,17 +92,10 @@ where
     if let Some(fields) = status.as_object_mut() {
         fields.insert("owner".to_owned(), json!(owner));
     }
-    let patch = json!({
-        "metadata": { "uid": target.uid, "resourceVersion": target.resource_version },
-        "status": status,
-    });
-    send(client, target, &patch).await
+    send(client, target, &versioned_patch(target, status)).await
 }
 
 /// Replaces a status as [`replace`] does. If the object has changed meanwhile, returns its current version instead.
-///
-/// # Errors
-/// The API server refuses the write for another reason, or the object can't be read.
 pub async fn replace_or_get<K, S>(
     client: &Client,
     target: &Target,
@@ -127,8 +114,7 @@ where
     }
 }
 
-/// Returns the merge patch that turns the status `before` into `after`. Fields that are absent from `after` are
-/// `null` in it, so that they are removed.
+/// Returns the merge patch that turns `before` into `after`. Removed fields are `null` in it.
 fn merge_patch(before: &Value, after: Value) -> Value {
     let (Some(before), Value::Object(mut fields)) = (before.as_object(), after.clone()) else {
         return after;
@@ -188,21 +174,25 @@ fn source_patch(source: &Followed) -> Value {
 
 /// Returns the merge patch that replaces an Ingestor's status. Absent fields are `null`, so that they are removed.
 fn patch(target: &Target, owner: &Owner, status: &IngestorStatus) -> Value {
-    json!({
-        "metadata": { "uid": target.uid, "resourceVersion": target.resource_version },
-        "status": {
-            "observedGeneration": status.observed_generation,
-            "endpoint": status.endpoint,
-            "counters": status.counters,
-            "backlog": status.backlog,
-            "waiting": non_empty(&status.waiting),
-            "lastEventTime": status.last_event_time,
-            "source": status.source.as_ref().map(source_patch),
-            "refusedRequests": non_empty(&status.refused_requests),
-            "conditions": status.conditions,
-            "owner": owner,
-        },
-    })
+    let status = json!({
+        "observedGeneration": status.observed_generation,
+        "endpoint": status.endpoint,
+        "counters": status.counters,
+        "backlog": status.backlog,
+        "waiting": non_empty(&status.waiting),
+        "lastEventTime": status.last_event_time,
+        "source": status.source.as_ref().map(source_patch),
+        "refusedRequests": non_empty(&status.refused_requests),
+        "conditions": status.conditions,
+        "owner": owner,
+    });
+    versioned_patch(target, status)
+}
+
+/// Returns a patch of the status that applies only to the object and version that were read.
+fn versioned_patch(target: &Target, status: Value) -> Value {
+    let metadata = json!({ "uid": target.uid, "resourceVersion": target.resource_version });
+    json!({ "metadata": metadata, "status": status })
 }
 
 #[cfg(test)]
@@ -242,22 +232,14 @@ mod tests {
         };
         let patch = patch(&target, &owner, &status);
         let sent = patch["status"]["source"].as_object().unwrap();
-        assert_eq!(
-            (&sent["version"], &sent["list"]),
-            (&json!("7"), &Value::Null)
-        );
+        assert_eq!(sent["version"], "7");
+        assert_eq!(sent["list"], Value::Null);
         let all = serde_json::to_value(&source).unwrap();
         let known = all.as_object().unwrap().keys();
         assert!(known.into_iter().all(|name| sent.contains_key(name)));
         let named = json!({ "holder": "core-0#3", "podUID": "p", "epoch": 9 });
         assert_eq!(patch["status"]["owner"], named);
         assert_eq!(patch["metadata"]["resourceVersion"], "7");
-        assert_eq!(patch["status"]["endpoint"], Value::Null);
-        assert!(
-            patch["status"]
-                .as_object()
-                .unwrap()
-                .contains_key("endpoint")
-        );
+        assert_eq!(patch["status"].get("endpoint"), Some(&Value::Null));
     }
 }

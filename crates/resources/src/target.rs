@@ -4,7 +4,7 @@
 use kube::Client;
 use serde_json::{Value, json};
 
-use crate::discovery::{ApiResource, ApiResourceList};
+use crate::discovery::ApiResourceList;
 use api::{annotations::RULE_LABEL, remediation};
 use ops::kube::{
     FIELD_MANAGER,
@@ -60,9 +60,6 @@ impl Remediator {
     }
 
     /// Finds the resource of the target's kind. Returns `None` if the API server has no such kind.
-    ///
-    /// # Errors
-    /// The API server refuses the request.
     pub async fn find(&self, target: &remediation::Target) -> Result<Option<Found>, Failure> {
         let version = &target.api_version;
         let (group, root) = match version.split_once('/') {
@@ -75,9 +72,8 @@ impl Remediator {
             Err(failure) if failure.cause.code() == Some(404) => return Ok(None),
             Err(failure) => return Err(failure),
         };
-        let is_target_kind =
-            |entry: &&ApiResource| entry.kind == target.kind && !entry.name.contains('/');
-        let Some(found) = list.resources.iter().find(is_target_kind) else {
+        let mut resources = list.resources.iter().filter(|api| !api.name.contains('/'));
+        let Some(found) = resources.find(|api| api.kind == target.kind) else {
             return Ok(None);
         };
         let (resource, name) = (&found.name, &target.name);
@@ -101,8 +97,7 @@ impl Remediator {
         }))
     }
 
-    /// Returns an object of the kind `CronJob` or `Job` in the remediator's own namespace; without a name, all of
-    /// them.
+    /// Returns a `CronJob` or `Job` in the remediator's own namespace; without a name, all of them.
     #[must_use]
     pub fn batch(&self, resource: &str, name: &str) -> Found {
         let namespace = &self.namespace;
@@ -116,10 +111,7 @@ impl Remediator {
         }
     }
 
-    /// Creates a Job in the remediator's own namespace.
-    ///
-    /// # Errors
-    /// The API server refuses the Job, with 409 and the reason `AlreadyExists` if there is one of this name.
+    /// Creates a Job in the remediator's own namespace. Fails with 409 if there is one of this name.
     pub async fn start(&self, name: &str, job: &Value) -> Result<(), Failure> {
         let title = self.batch("jobs", name).title;
         let jobs = self.batch("jobs", "");
@@ -128,11 +120,7 @@ impl Remediator {
         self.send(&jobs, call).await.map(drop)
     }
 
-    /// Counts the unfinished Jobs that a `RemediationRule` has started. Those with `completions` successful Pods
-    /// have finished.
-    ///
-    /// # Errors
-    /// The API server refuses the request.
+    /// Counts the unfinished Jobs of a `RemediationRule`. Those with `completions` successful Pods have finished.
     pub async fn unfinished(&self, rule: &str, completions: u64) -> Result<usize, Failure> {
         let jobs = self.batch("jobs", "");
         let label = RULE_LABEL.replace('/', "%2F");
@@ -145,11 +133,8 @@ impl Remediator {
             let page = json_call(Verb::List, "jobs.batch", uri, &Value::Null);
             let page = self.send(&jobs, page).await?;
             let items = page.pointer("/items").and_then(Value::as_array);
-            count += items
-                .into_iter()
-                .flatten()
-                .filter(|job| !has_ended(job))
-                .count();
+            let items = items.into_iter().flatten();
+            count += items.filter(|job| !has_ended(job)).count();
             let next = page.pointer("/metadata/continue").and_then(Value::as_str);
             match next {
                 Some(next) if !next.is_empty() => token = next.bytes().map(call::percent).collect(),
@@ -158,10 +143,7 @@ impl Remediator {
         }
     }
 
-    /// Reads the object that a remediation is to change, in its newest state (by a quorum read).
-    ///
-    /// # Errors
-    /// The API server refuses the request, or the object doesn't exist (404).
+    /// Reads the object that a remediation is to change, with a quorum read.
     pub async fn read(&self, found: &Found) -> Result<Value, Failure> {
         let call = json_call(Verb::Get, &found.title, found.uri.clone(), &Value::Null);
         self.send(found, call).await
@@ -221,11 +203,8 @@ impl Remediator {
 fn has_ended(job: &Value) -> bool {
     let conditions = job.pointer("/status/conditions").and_then(Value::as_array);
     conditions.into_iter().flatten().any(|condition| {
-        let has_value = |field: &str, values: &[&str]| {
-            let value = condition.get(field).and_then(Value::as_str);
-            value.is_some_and(|value| values.contains(&value))
-        };
-        has_value("type", &["Complete", "Failed"]) && has_value("status", &["True"])
+        let field = |name: &str| condition.get(name).and_then(Value::as_str);
+        matches!(field("type"), Some("Complete" | "Failed")) && field("status") == Some("True")
     })
 }
 

@@ -28,7 +28,7 @@ fn one_poisoned_name_waits_alone() {
 }
 
 #[test]
-fn several_failed_names_hold_the_ingestor() {
+fn several_failed_names_hold_the_ingestor_until_a_success() {
     let (mut holds, now) = (Holds::default(), now());
     let reason = HoldReason::TimedOut;
     assert_eq!(holds.name_failed(now, "a", failed(reason), 1.0), None);
@@ -37,18 +37,15 @@ fn several_failed_names_hold_the_ingestor() {
     assert_eq!(began.map(|hold| hold.reason), Some(reason));
     assert!(holds.wait(now, "never tried").is_some());
     assert_eq!(holds.width(32), 1);
-}
-
-#[test]
-fn probe_prefers_healthy_names() {
-    let (mut holds, now) = (Holds::default(), now());
-    for name in ["a", "b", "c"] {
-        holds.name_failed(now, name, failed(HoldReason::ServerError), 1.0);
-    }
     assert!(holds.attempts("a") > holds.attempts("healthy"));
     assert!(holds.succeeded("healthy"));
     assert_eq!(holds.wait(now, "healthy"), None);
     assert!(holds.wait(now, "a").is_some());
+    assert_eq!(
+        ["a", "b", "c"].map(|name| holds.succeeded(name)),
+        [false; 3]
+    );
+    assert!(holds.is_free());
 }
 
 #[test]
@@ -87,15 +84,6 @@ fn backoff_restarts_after_an_outage() {
     now += FIRST_WAIT;
     holds.ingestor_failed(now, failed(HoldReason::Forbidden), 1.0);
     assert_eq!(holds.wait(now, "x"), Some(now + 2 * FIRST_WAIT));
-}
-
-#[test]
-fn a_success_sets_the_ingestor_free() {
-    let (mut holds, now) = (Holds::default(), now());
-    holds.ingestor_failed(now, failed(HoldReason::Forbidden), 1.0);
-    assert!(holds.succeeded("x"));
-    assert!(holds.is_free());
-    assert!(!holds.succeeded("x"));
 }
 
 #[test]
