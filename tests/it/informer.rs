@@ -20,11 +20,7 @@ async fn create(cluster: &Cluster, name: &str) {
     common::create::<ConfigMap>(&cluster.client, "team-a", object).await;
 }
 
-fn informer(cluster: &Cluster, stored: Progress) -> Informer {
-    informer_with(cluster.client.clone(), stored)
-}
-
-fn informer_with(client: Client, stored: Progress) -> Informer {
+fn informer(client: &Client, stored: Progress) -> Informer {
     let which = Which {
         version: "v1".into(),
         resource: "configmaps".into(),
@@ -36,7 +32,8 @@ fn informer_with(client: Client, stored: Progress) -> Informer {
         scope: Scope::Namespace,
         deletions: false,
     };
-    Informer::new(Feed::new(following, stored), Objects::own(client, which))
+    let objects = Objects::own(client.clone(), which);
+    Informer::new(Feed::new(following, stored), objects)
 }
 
 async fn names(informer: &mut Informer) -> Vec<String> {
@@ -52,7 +49,7 @@ async fn names(informer: &mut Informer) -> Vec<String> {
 async fn changes_repeat_until_handled() {
     let cluster = Cluster::new().await;
     create(&cluster, "first").await;
-    let mut one = informer(&cluster, Progress::default());
+    let mut one = informer(&cluster.client, Progress::default());
     assert_eq!(names(&mut one).await, ["first"]);
     one.again(&SystemClock, "the handler failed".to_owned());
     assert_eq!(names(&mut one).await, ["first"]);
@@ -64,7 +61,10 @@ async fn changes_repeat_until_handled() {
     let stored = one.feed.progress().clone();
     drop(one);
     create(&cluster, "third").await;
-    assert_eq!(names(&mut informer(&cluster, stored)).await, ["third"]);
+    assert_eq!(
+        names(&mut informer(&cluster.client, stored)).await,
+        ["third"]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -74,10 +74,7 @@ async fn equal_informers_share_a_watch() {
     let watches = Arc::new(AtomicUsize::new(0));
     let (count, client) = (Arc::clone(&watches), cluster.client.clone());
     let counting = tower::service_fn(move |request: http::Request<Body>| {
-        let is_watch = request
-            .uri()
-            .query()
-            .is_some_and(|it| it.contains("watch=true"));
+        let is_watch = request.uri().to_string().contains("watch=true");
         count.fetch_add(usize::from(is_watch), Ordering::SeqCst);
         let client = client.clone();
         async move { client.send(request).await }
@@ -85,7 +82,7 @@ async fn equal_informers_share_a_watch() {
     let client = Client::new(counting, "team-a");
     let shared = SharedWatches::default();
     let mut all: Vec<_> = (0..5)
-        .map(|_| informer_with(client.clone(), Progress::default()).sharing(shared.clone()))
+        .map(|_| informer(&client, Progress::default()).sharing(shared.clone()))
         .collect();
     for one in &mut all {
         assert_eq!(names(one).await, ["first"]);
@@ -116,9 +113,7 @@ async fn equal_informers_share_a_watch() {
             one.done(&SystemClock);
             read.extend(names(one).await);
         }
-        assert_eq!(
-            read.iter().filter(|name| name.starts_with("large")).count(),
-            40
-        );
+        read.retain(|name| name.starts_with("large"));
+        assert_eq!(read.len(), 40);
     }
 }

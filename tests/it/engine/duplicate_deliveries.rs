@@ -4,13 +4,17 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use zen_fabric::{api::Observation, engine::start::Handle};
+use zen_fabric::api::Observation;
 
-use super::{gateways::Gateways, rig::Rig, specs::counting};
+use super::{
+    gateways::Gateways,
+    rig::{Rig, ends},
+    specs::counting,
+};
 use crate::common::journal::delivery_key;
 
 /// Starts two gateways and an engine, with an Ingestor that makes an item of each text in the list `items`.
-async fn two_gateways(dedup: Value) -> (Gateways, Handle) {
+async fn two_gateways(dedup: Value) -> Gateways {
     let mut spec = json!({
         "explode": "body.items",
         "normalize": { "eventType": { "expression": "item" } },
@@ -18,8 +22,8 @@ async fn two_gateways(dedup: Value) -> (Gateways, Handle) {
     });
     json_patch::merge(&mut spec, &dedup);
     let mut bench = Gateways::new(2, spec).await;
-    let engine = bench.sole_engine().await;
-    (bench, engine)
+    bench.sole_engine().await;
+    bench
 }
 
 /// Adds an event to a gateway's journal, and waits until it is processed.
@@ -28,7 +32,7 @@ async fn deliver(bench: &Gateways, gateway: usize, id: u8, items: &[&str]) {
     let mut event = bench.event(gateway, &id, &body).await;
     event.key = Some(delivery_key(id));
     bench.accept(gateway, event).await;
-    bench.until_processed(gateway).await;
+    bench.finished_in(gateway).await;
 }
 
 /// Returns the field `count` and the event type of each Observation, such as "20 push".
@@ -39,22 +43,17 @@ async fn counted(rig: &Rig) -> Vec<String> {
     all
 }
 
-/// Returns how many events of a gateway became Observations, duplicates and dead letters.
-fn ends(bench: &Gateways, gateway: usize) -> (u64, u64, u64) {
-    let tally = bench.tally(gateway);
-    (tally.observed, tally.deduplicated, tally.dead_lettered)
-}
-
 #[tokio::test(start_paused = true)]
 async fn aggregate_counts_delivery_once() {
-    let (bench, _engine) = two_gateways(counting()).await;
+    let bench = two_gateways(counting()).await;
     for id in 0..20 {
         deliver(&bench, 0, id, &["push", "tag", "noise"]).await;
         deliver(&bench, 1, id, &["push", "tag", "noise"]).await;
     }
     assert_eq!(counted(&bench).await, ["20 push", "20 tag"]);
     // The first one made the Observation, and the others were added to it.
-    assert_eq!((ends(&bench, 0), ends(&bench, 1)), ((1, 19, 0), (0, 20, 0)));
+    assert_eq!(ends(bench.tally(0)), (1, 19, 0));
+    assert_eq!(ends(bench.tally(1)), (0, 20, 0));
     // The same id with another payload is another event.
     deliver(&bench, 0, 20, &["push"]).await;
     deliver(&bench, 1, 20, &["tag"]).await;
@@ -65,7 +64,7 @@ async fn aggregate_counts_delivery_once() {
 #[tokio::test(start_paused = true)]
 async fn fingerprint_ignores_late_duplicate() {
     let dedup = json!({ "strategy": "fingerprint", "fields": ["eventType"], "window": "10s" });
-    let (bench, _engine) = two_gateways(json!({ "dedup": dedup })).await;
+    let bench = two_gateways(json!({ "dedup": dedup })).await;
     deliver(&bench, 0, 1, &["push"]).await;
     sleep(Duration::from_secs(30)).await;
     deliver(&bench, 1, 1, &["push"]).await;
@@ -77,10 +76,10 @@ async fn fingerprint_ignores_late_duplicate() {
 
 #[tokio::test(start_paused = true)]
 async fn dead_letter_is_processed_again() {
-    let (mut bench, _engine) = two_gateways(counting()).await;
+    let mut bench = two_gateways(counting()).await;
     // An empty text is no type of event.
     deliver(&bench, 0, 1, &[""]).await;
-    assert_eq!(ends(&bench, 0), (0, 0, 1));
+    assert_eq!(ends(bench.tally(0)), (0, 0, 1));
     let mended = json!({ "normalize": { "eventType": { "default": "unknown" } } });
     bench.ingestor = bench.edit("github", &mended).await;
     deliver(&bench, 1, 1, &[""]).await;

@@ -19,32 +19,25 @@ use tokio::{
     time::{Instant, sleep},
 };
 use zen_fabric::{
-    api::Ingestor,
     embedded::faults::{Fault, Verb},
     journal::{IngestorUid, Journal as _},
 };
 
 use super::{
     fetch_hooks::{delayed, tapped},
-    rig::{Rig, observations, within},
+    rig::{Rig, ends, observations, within},
     specs::{counting, dropping_all},
 };
 use crate::common::{api::uid_of, assert_matches};
 
-/// Appends `count` events of an Ingestor to the journal at once, all with the same id.
-async fn push_repeatedly(rig: &Rig, ingestor: &Ingestor, id: &str, count: usize) {
-    let (uid, spec) = (uid_of(ingestor), rig.put_spec(ingestor).await);
-    join_all((0..count).map(|_| rig.push(&uid, spec, id))).await;
-}
-
 /// Creates an Ingestor with an event that is filtered out, behind more events of one name than are read at once.
 async fn filtered_behind_one_name(rig: &Rig) -> IngestorUid {
     let spec = json!({ "filters": [{ "name": "quiet", "keepIf": "body.kind == 'push'" }] });
-    let ingestor = rig.ingestor("mixed", spec).await;
-    push_repeatedly(rig, &ingestor, "e", 300).await;
+    let (uid, spec) = rig.accepting("mixed", spec).await;
+    rig.push_copies(&uid, spec, 300).await;
     let body = json!({ "kind": "quiet" });
-    rig.append_many(&ingestor, "quiet", 1, &body).await;
-    uid_of(&ingestor)
+    rig.append(&uid, spec, "quiet", &body).await;
+    uid
 }
 
 #[tokio::test(start_paused = true)]
@@ -57,13 +50,11 @@ async fn alert_storm_delays_no_other() {
     let body = json!({ "kind": "rare" });
     rig.append_many(&ingestor, "last", 1, &body).await;
     let start = async {
-        let engine = rig.engine().await;
+        rig.engine().await;
         rig.until_observations(2).await;
-        engine
     };
-    let _engine = within(3_000, start).await;
-    let tally = rig.finished(&uid).await;
-    assert_eq!((tally.observed, tally.deduplicated), (2, 4_999));
+    within(3_000, start).await;
+    assert_eq!(ends(rig.finished(&uid).await), (2, 4_999, 0));
     let all = rig.observations().await;
     let mut counts: Vec<_> = all.iter().map(|one| one.spec.count).collect();
     counts.sort_unstable();
@@ -131,11 +122,8 @@ async fn hanging_writes_delay_no_other() {
     // While the first writes hang, and when it is known that they do.
     for round in 0..3 {
         sleep(Duration::from_millis(100)).await;
-        let since = Instant::now();
         rig.push_many(&healthy, &format!("good{round}-"), 200).await;
-        rig.finished(&uid_of(&healthy)).await;
-        let took = since.elapsed();
-        assert!(took < Duration::from_secs(2), "round {round}: {took:?}");
+        within(2_000, rig.finished(&uid_of(&healthy))).await;
         assert_eq!(rig.journal.tally(&uid_of(&hanging)).backlog, 60);
         sleep(Duration::from_secs(40)).await;
     }
@@ -144,8 +132,7 @@ async fn hanging_writes_delay_no_other() {
     rig.close().await;
 }
 
-/// Ingestors whose writes fail delay no other Ingestor, even if their events fill all the memory that the core has
-/// for events from this journal.
+/// This holds even if the events of the refused Ingestors fill all the memory that the core has for the journal.
 #[tokio::test(start_paused = true)]
 async fn refused_writes_delay_no_other() {
     let mut rig = Rig::new().await;
@@ -165,16 +152,13 @@ async fn refused_writes_delay_no_other() {
     rig.push_many(&healthy, "good", 1).await;
     let tally = within(10_000, rig.finished(&uid_of(&healthy))).await;
     assert_eq!(tally.filtered, 1);
-    rig.until("what is behind a held name goes on", || async {
-        rig.journal.tally(&mixed).filtered == 1
-    })
-    .await;
+    let has_passed = async || rig.journal.tally(&mixed).filtered == 1;
+    rig.until("a held name is passed", has_passed).await;
     rig.close().await;
 }
 
-/// An event is processed even if many earlier events of its Ingestor wait because their Observations can't be
-/// written. This also holds while hundreds of other Ingestors have new events, more than the core can keep in
-/// memory at once.
+/// An event passes many earlier ones whose Observation can't be written, also while hundreds of other Ingestors have
+/// more new events than the core can keep in memory.
 #[tokio::test(start_paused = true)]
 async fn held_name_is_passed_under_load() {
     let mut rig = Rig::new().await;
@@ -193,14 +177,10 @@ async fn held_name_is_passed_under_load() {
             sleep(Duration::from_secs(10)).await;
         }
     };
-    let passed = async {
-        while rig.journal.tally(&mixed).filtered == 0 {
-            sleep(Duration::from_secs(1)).await;
-        }
-    };
+    let has_passed = async || rig.journal.tally(&mixed).filtered == 1;
     tokio::select! {
         () = rounds => panic!("it waits for them"),
-        () = passed => {}
+        () = rig.until("a held name is passed", has_passed) => {}
     }
     rig.close().await;
 }
@@ -238,35 +218,23 @@ async fn what_explodes_is_bounded_in_memory() {
 
 #[tokio::test(start_paused = true)]
 async fn blocking_name_is_reported() {
-    let mut rig = Rig::new().await;
-    let ingestor = rig.ingestor("github", json!({})).await;
-    rig.push_many(&ingestor, "e", 1).await;
-    let _engine = rig.engine().await;
-    rig.finished(&uid_of(&ingestor)).await;
-    let made = rig.observations().await.remove(0);
-    rig.poison(&made, Fault::InternalError).await;
-    let stops_all = || async {
-        let degraded = rig.condition("github", "Degraded").await?;
-        (degraded.status == "True").then(|| degraded.message.contains("all further events"))
-    };
-    push_repeatedly(&rig, &ingestor, "e0", 1_000).await;
-    let is_told = async |all| {
-        rig.until("it is told", async || stops_all().await == all)
-            .await
-    };
-    is_told(Some(false)).await;
-    push_repeatedly(&rig, &ingestor, "e0", 8_500).await;
-    is_told(Some(true)).await;
+    let (rig, uid, spec) = Rig::poisoned(json!({}), Fault::InternalError).await;
+    rig.push_copies(&uid, spec, 1_000).await;
+    rig.until_degraded("github", "WritesHeld", "").await;
+    let degraded = rig.condition("github", "Degraded").await.unwrap();
+    let stops_all = "all further events";
+    assert!(!degraded.message.contains(stops_all));
+    rig.push_copies(&uid, spec, 8_500).await;
+    rig.until_degraded("github", "WritesHeld", stops_all).await;
     rig.faults().clear();
-    rig.finished(&uid_of(&ingestor)).await;
-    is_told(None).await;
+    rig.finished(&uid).await;
+    rig.until_degraded("github", "AsExpected", "").await;
     rig.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn counters_are_written_within_a_budget() {
-    let mut rig = Rig::new().await;
-    let (uid, spec) = rig.accepting("github", dropping_all()).await;
+    let (mut rig, uid, spec) = Rig::with_ingestor(dropping_all()).await;
     let _engine = rig.engine().await;
     let api = rig.ingestors();
     // The conditions are written first, and counters of zero may come with them.
@@ -297,20 +265,13 @@ async fn counters_are_written_within_a_budget() {
 
 #[tokio::test(start_paused = true)]
 async fn conflict_waits_shortly_and_alone() {
-    let mut rig = Rig::new().await;
-    let ingestor = rig.ingestor("github", json!({})).await;
-    rig.push_many(&ingestor, "e", 1).await;
-    let _engine = rig.engine().await;
-    rig.finished(&uid_of(&ingestor)).await;
-    let made = rig.observations().await.remove(0);
-    rig.poison(&made, Fault::Conflict).await;
-    rig.push_many(&ingestor, "e", 1).await;
+    let (rig, uid, spec) = Rig::poisoned(json!({}), Fault::Conflict).await;
+    rig.push(&uid, spec, "e0").await;
     sleep(Duration::from_secs(60)).await;
-    let since = Instant::now();
+    let ingestor = rig.ingestors().get("github").await.unwrap();
     rig.push_many(&ingestor, "other", 100).await;
-    rig.until_backlog(&uid_of(&ingestor), 1).await;
-    assert!(since.elapsed() < Duration::from_secs(1));
+    within(1_000, rig.until_backlog(&uid, 1)).await;
     rig.faults().clear();
-    within(2_000, rig.finished(&uid_of(&ingestor))).await;
+    within(2_000, rig.finished(&uid)).await;
     rig.close().await;
 }

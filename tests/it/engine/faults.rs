@@ -3,7 +3,8 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use proptest::{prelude::*, test_runner::TestCaseResult};
+use kube::ResourceExt as _;
+use proptest::{prelude::*, sample::select};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use zen_fabric::{
@@ -21,8 +22,7 @@ use crate::common::{
 
 const NAME: &str = "github";
 
-/// An event that the test sends: its id, the list items in its body, and the index of the spec that the Ingestor
-/// has when the event arrives.
+/// An event to send: the index of the spec that is in force for it, its id, and the list items in its body.
 #[derive(Clone, Debug)]
 struct Input {
     spec: usize,
@@ -32,14 +32,14 @@ struct Input {
 
 #[derive(Clone, Debug)]
 enum Disturbance {
-    Wait(u16),
+    Wait(u64),
     Crash,
     /// The machine loses its power, and the journal loses everything that was not synced.
     PowerCut,
     SecondOwner,
     /// All remaining events arrive, and then their Ingestor is deleted. The core still processes the events.
     Delete,
-    Fault(u8, u8, u8),
+    Fault(usize, Verb, Fault),
 }
 
 fn input() -> impl Strategy<Value = Input> {
@@ -52,13 +52,14 @@ fn input() -> impl Strategy<Value = Input> {
 }
 
 fn disturbance() -> impl Strategy<Value = Disturbance> {
+    let verb = select(&[Verb::Create, Verb::Update, Verb::Get]);
     prop_oneof![
-        4 => (0_u16..3_000).prop_map(Disturbance::Wait),
+        4 => (0_u64..3_000).prop_map(Disturbance::Wait),
         2 => Just(Disturbance::Crash),
         2 => Just(Disturbance::PowerCut),
         2 => Just(Disturbance::SecondOwner),
         1 => Just(Disturbance::Delete),
-        6 => (0_u8..3, 0_u8..7, 1_u8..12).prop_map(|(on, what, n)| Disturbance::Fault(on, what, n)),
+        6 => (1_usize..12, verb, select(&FAULTS)).prop_map(|(n, verb, fault)| Disturbance::Fault(n, verb, fault)),
     ]
 }
 
@@ -90,9 +91,7 @@ fn specs() -> [Value; 4] {
     ]
 }
 
-/// Returns the JSON body of an event: a list with an item for each number in `input.items`. The Ingestor processes
-/// each item on its own: its filter drops items with the number 4, and items with the number 5 lack a required
-/// field.
+/// Returns a list with an item for each of `input.items`. Those with 4 are filtered, and those with 5 lack a field.
 fn body(input: &Input) -> Value {
     let item = |n: &u8| match n {
         4 => json!({ "kind": "noise", "n": n }),
@@ -102,20 +101,17 @@ fn body(input: &Input) -> Value {
     json!({ "results": input.items.iter().map(item).collect::<Vec<_>>() })
 }
 
-fn fault(which: u8) -> Fault {
-    match which {
-        0 => Fault::Conflict,
-        1 => Fault::TooManyRequests(Duration::from_secs(2)),
-        2 => Fault::InternalError,
-        3 => Fault::Timeout,
-        4 => Fault::Forbidden,
-        5 => Fault::Silence,
-        _ => Fault::AnswerLost,
-    }
-}
+const FAULTS: [Fault; 7] = [
+    Fault::Conflict,
+    Fault::TooManyRequests(Duration::from_secs(2)),
+    Fault::InternalError,
+    Fault::Timeout,
+    Fault::Forbidden,
+    Fault::Silence,
+    Fault::AnswerLost,
+];
 
-/// Result of a test run: the Observations, and the journal's event counters for the Ingestor. Runs with and without
-/// faults must have the same result.
+/// The Observations of a run, and the journal's counters. Runs with and without faults must have the same.
 type Outcome = (BTreeMap<String, Value>, Tally);
 
 /// State of a running test, in which faults disturb the processing of events.
@@ -125,11 +121,11 @@ struct Run {
     uid: IngestorUid,
     accepted_at: Millis,
     deleted: bool,
-    /// The journal's event counters at the time when all events were processed. They are kept here because the
-    /// journal may forget a deleted Ingestor that has no more events. `None`: they have not been read yet.
+    /// The counters before a power cut, after which the journal may forget a deleted Ingestor without events.
     final_tally: Option<Tally>,
 }
 
+#[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn run(inputs: &[Input], disturbances: &[Disturbance]) -> Outcome {
     let mut rig = Rig::new().await;
     let [first, ..] = specs();
@@ -163,8 +159,7 @@ async fn run(inputs: &[Input], disturbances: &[Disturbance]) -> Outcome {
 }
 
 impl Run {
-    /// Adds an event to the journal with the Ingestor's current spec, which may have changed since the previous
-    /// event.
+    /// Changes the Ingestor's spec to that of `input`, and adds the event to the journal.
     async fn accept(&mut self, input: &Input) {
         let specs = specs();
         let ingestor = self.rig.edit(NAME, &specs[input.spec]).await;
@@ -179,9 +174,7 @@ impl Run {
 
     async fn disturb(&mut self, what: &Disturbance) {
         match what {
-            Disturbance::Wait(millis) => {
-                sleep(Duration::from_millis(u64::from(*millis))).await;
-            }
+            Disturbance::Wait(millis) => sleep(Duration::from_millis(*millis)).await,
             Disturbance::Crash => {
                 self.stop_engines();
                 self.engines.push(self.rig.engine().await);
@@ -204,11 +197,8 @@ impl Run {
                 self.rig.journal.forget(&self.uid).await.unwrap();
                 self.deleted = true;
             }
-            Disturbance::Fault(on, what, count) => {
-                let verb = [Verb::Create, Verb::Update, Verb::Get][usize::from(*on)];
-                let count = usize::from(*count);
-                let faults = self.rig.faults();
-                faults.plan(count, observations(verb), fault(*what));
+            Disturbance::Fault(count, verb, fault) => {
+                self.rig.faults().plan(*count, observations(*verb), *fault);
             }
         }
     }
@@ -219,29 +209,21 @@ impl Run {
         }
     }
 
-    async fn outcome(mut self) -> Outcome {
+    async fn outcome(self) -> Outcome {
         self.rig.faults().clear();
-        let stopped = |engine: &Handle| engine.stopped().is_cancelled();
-        if self.engines.iter().all(stopped) {
-            self.engines.push(self.rig.engine().await);
-        }
         let tally = self.rig.finished(&self.uid).await;
         let mut tally = self.final_tally.unwrap_or(tally);
         tally.last_accepted_at = None;
         let mut objects = BTreeMap::new();
         for object in self.rig.observations().await {
-            let made_by =
-                object.metadata.annotations.as_ref().unwrap()[annotations::RECORD].clone();
+            let made_by = object.annotations()[annotations::RECORD].clone();
             let (mut meta, spec) = (object.metadata, object.spec);
             // Names of later changes follow from UIDs, which each run has its own.
             meta.name = meta.name.filter(|_| spec.ended.is_none());
             let seen = json!({
                 "name": meta.name, "labels": meta.labels, "annotations": meta.annotations, "spec": spec,
             });
-            assert!(
-                objects.insert(made_by, seen).is_none(),
-                "two objects of one record"
-            );
+            assert_eq!(objects.insert(made_by, seen), None, "one record twice");
         }
         if self.deleted {
             assert!(self.rig.journal.spec_in_force(&self.uid).is_none());
@@ -249,22 +231,6 @@ impl Run {
         self.rig.close().await;
         (objects, tally)
     }
-}
-
-fn check(inputs: &[Input], disturbances: &[Disturbance]) -> TestCaseResult {
-    let runtime = || {
-        tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .start_paused(true)
-            .build()
-            .unwrap()
-    };
-    let calm = runtime().block_on(run(inputs, &[]));
-    let disturbed = runtime().block_on(run(inputs, disturbances));
-    let sum = calm.1.observed + calm.1.filtered + calm.1.deduplicated + calm.1.dead_lettered;
-    prop_assert_eq!(sum, u64::try_from(inputs.len()).unwrap());
-    prop_assert_eq!(calm, disturbed);
-    Ok(())
 }
 
 proptest! {
@@ -275,6 +241,10 @@ proptest! {
         inputs in prop::collection::vec(input(), 1..60),
         disturbances in prop::collection::vec(disturbance(), 1..25),
     ) {
-        check(&inputs, &disturbances)?;
+        let calm = run(&inputs, &[]);
+        let (_, tally) = calm;
+        let ended = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
+        prop_assert_eq!(ended, inputs.len() as u64);
+        prop_assert_eq!(calm, run(&inputs, &disturbances));
     }
 }

@@ -14,7 +14,6 @@ use tokio::time::sleep;
 use zen_fabric::{
     api::{Ingestor, IngestorStatus, Owner, SpecDigest, annotations},
     embedded::faults::{Fault, On, Verb},
-    engine::start::Notice,
     journal::{Bucket, Epoch, IngestorUid, Journal as _},
 };
 
@@ -51,12 +50,12 @@ impl Traffic {
 
     /// Appends `count` events of this Ingestor to the journal, with unique ids and seven event types.
     async fn append(&mut self, rig: &Rig, count: u64) {
-        let one = |n: u64| {
+        let traffic = |n: u64| {
             let body = json!({ "kind": format!("k{}", n % 7) });
             let (uid, spec) = (self.uid.clone(), self.spec);
             async move { rig.append(&uid, spec, &format!("e{n}"), &body).await }
         };
-        join_all((self.accepted..self.accepted + count).map(one)).await;
+        join_all((self.accepted..self.accepted + count).map(traffic)).await;
         self.accepted += count;
     }
 }
@@ -76,14 +75,14 @@ async fn moves_lose_and_double_nothing() {
     let mut pair = [replica(&mut rig, "a#1"), replica(&mut rig, "b#1")];
     let mut owner = BTreeMap::new();
     let mut epoch = 1;
-    for (n, one) in traffics.iter().enumerate() {
-        pair[n % 2].engine.own(&[(one.bucket, Epoch(epoch))]);
-        owner.insert(one.bucket, (n % 2, epoch));
+    for (n, traffic) in traffics.iter().enumerate() {
+        pair[n % 2].engine.own(&[(traffic.bucket, Epoch(epoch))]);
+        owner.insert(traffic.bucket, (n % 2, epoch));
     }
     for round in 0_u64..50 {
         let moved = usize::try_from(round).unwrap() % traffics.len();
-        for one in &mut traffics {
-            one.append(&rig, 11).await;
+        for traffic in &mut traffics {
+            traffic.append(&rig, 11).await;
         }
         sleep(Duration::from_millis(3 * (round % 9))).await;
         let bucket = traffics[moved].bucket;
@@ -110,49 +109,38 @@ async fn moves_lose_and_double_nothing() {
             }
         }
         owner.insert(bucket, (1 - from, epoch));
-        for one in &traffics {
-            assert_tally_adds_up(&rig.journal.tally(&one.uid));
+        for traffic in &traffics {
+            assert_tally_adds_up(&rig.journal.tally(&traffic.uid));
         }
     }
-    let mut made = BTreeMap::new();
-    for one in &traffics {
-        let tally = rig.finished(&one.uid).await;
+    for (n, traffic) in traffics.iter().enumerate() {
+        let tally = rig.finished(&traffic.uid).await;
         assert_tally_adds_up(&tally);
-        assert_eq!((tally.requests, tally.dead_lettered), (one.accepted, 0));
-        made.insert(one.uid.0.to_string(), (tally, 0_u64, 0_u64));
-    }
-    for object in rig.observations().await {
-        let of = &object.annotations()[annotations::INGESTOR_UID];
-        let (_, objects, counted) = made.get_mut(of).unwrap();
-        *objects += 1;
-        *counted += u64::try_from(object.spec.count).unwrap();
-    }
-    for (n, one) in traffics.iter().enumerate() {
-        let (tally, objects, counted) = &made[&*one.uid.0];
-        assert_eq!(tally.observed, *objects, "each observation once");
+        assert_eq!((tally.requests, tally.dead_lettered), (traffic.accepted, 0));
+        let mut made = rig.observations().await;
+        made.retain(|object| object.annotations()[annotations::INGESTOR_UID] == *traffic.uid.0);
+        assert_eq!(tally.observed, made.len() as u64, "each observation once");
+        let counted: u64 = made.iter().map(|object| object.spec.count as u64).sum();
         match n % 3 {
-            0 => assert_eq!(*objects, one.accepted),
-            1 => assert!(*objects >= 7),
-            _ => assert_eq!(*counted, one.accepted, "each event counted once"),
+            0 => assert_eq!(tally.observed, traffic.accepted),
+            1 => assert!(tally.observed >= 7),
+            _ => assert_eq!(counted, traffic.accepted, "each event counted once"),
         }
     }
     rig.close().await;
 }
 
-/// Returns the statuses that the Ingestors had, in the order of the changes, each with the Ingestor's name. Waits
-/// until there are `count` of them or no more come.
-async fn history(rig: &Rig, count: usize) -> Vec<(String, Option<IngestorStatus>)> {
+/// Watches the Ingestors for up to `count` changes, and returns the statuses that they had.
+async fn history(rig: &Rig, count: usize) -> Vec<IngestorStatus> {
     let params = WatchParams::default().timeout(290);
-    let mut watch = rig.ingestors().watch(&params, "0").await.unwrap().boxed();
-    let mut all = Vec::new();
-    while all.len() < count {
-        let next = tokio::time::timeout(Duration::from_secs(60), watch.next()).await;
-        let Ok(Some(event)) = next else { break };
-        if let WatchEvent::Added(ingestor) | WatchEvent::Modified(ingestor) = event.unwrap() {
-            all.push((ingestor.name_any(), ingestor.status));
-        }
-    }
-    all
+    let changes = rig.ingestors().watch(&params, "0").await.unwrap();
+    let statuses = changes
+        .take(count)
+        .filter_map(async |change| match change.unwrap() {
+            WatchEvent::Added(ingestor) | WatchEvent::Modified(ingestor) => ingestor.status,
+            _ => None,
+        });
+    statuses.collect().await
 }
 
 async fn until_owned_by(rig: &Rig, name: &str, holder: &str, epoch: i64) {
@@ -168,22 +156,21 @@ async fn until_owned_by(rig: &Rig, name: &str, holder: &str, epoch: i64) {
 #[tokio::test(start_paused = true)]
 async fn only_owner_writes_status() {
     let mut rig = Rig::new().await;
-    let mut one = Traffic::new(&rig, "one", json!({})).await;
+    let mut traffic = Traffic::new(&rig, "one", json!({})).await;
     let _idle = replica(&mut rig, "b#1");
     sleep(Duration::from_mins(1)).await;
     assert_eq!(rig.status("one").await, None, "nobody owns it");
     let owner = replica(&mut rig, "a#1");
     let watching = history(&rig, 6);
     let working = async {
-        owner.engine.own(&[(one.bucket, Epoch(5))]);
+        owner.engine.own(&[(traffic.bucket, Epoch(5))]);
         until_owned_by(&rig, "one", "a#1", 5).await;
         for _ in 0..4 {
-            one.append(&rig, 1).await;
+            traffic.append(&rig, 1).await;
             sleep(Duration::from_secs(10)).await;
         }
     };
-    let (seen, ()) = futures::future::join(watching, working).await;
-    let written: Vec<_> = seen.into_iter().filter_map(|(_, status)| status).collect();
+    let (written, ()) = tokio::join!(watching, working);
     assert!(written.len() >= 4, "{written:?}");
     for status in written {
         let owner = status.owner.as_ref().unwrap();
@@ -202,9 +189,9 @@ async fn taking_over_writes_nothing_by_itself() {
     let mut rig = Rig::new().await;
     let mut traffics = Vec::new();
     for n in 0..40 {
-        let mut one = Traffic::new(&rig, &format!("i{n}"), json!({})).await;
-        one.append(&rig, 3).await;
-        traffics.push(one);
+        let mut traffic = Traffic::new(&rig, &format!("i{n}"), json!({})).await;
+        traffic.append(&rig, 3).await;
+        traffics.push(traffic);
     }
     let first = replica(&mut rig, "a#1");
     first.own_all(1);
@@ -212,8 +199,8 @@ async fn taking_over_writes_nothing_by_itself() {
     let before = versions(&rig).await;
     let mut second = replica(&mut rig, "b#1");
     second.own_all(2);
-    for one in &traffics {
-        first.engine.drop_buckets(&[one.bucket]);
+    for traffic in &traffics {
+        first.engine.drop_buckets(&[traffic.bucket]);
     }
     sleep(Duration::from_mins(2)).await;
     assert_eq!(versions(&rig).await, before);
@@ -228,8 +215,7 @@ async fn taking_over_writes_nothing_by_itself() {
     rig.close().await;
 }
 
-/// Writes another owner into an Ingestor's status, as a replica does that takes over the Ingestor, or a user by
-/// mistake.
+/// Writes another owner into an Ingestor's status, as a replica does that takes over, or a user by mistake.
 async fn claim_status(rig: &Rig, name: &str, holder: &str, epoch: i64) {
     let owner = json!({ "holder": holder, "podUID": "p", "epoch": epoch });
     let status = json!({ "owner": owner });
@@ -239,22 +225,22 @@ async fn claim_status(rig: &Rig, name: &str, holder: &str, epoch: i64) {
 #[tokio::test(start_paused = true)]
 async fn foreign_status_fences_once() {
     let mut rig = Rig::new().await;
-    let mut one = Traffic::new(&rig, "one", json!({})).await;
+    let mut traffic = Traffic::new(&rig, "one", json!({})).await;
     let mut owner = replica(&mut rig, "a#1");
     owner.own_all(5);
-    one.append(&rig, 1).await;
+    traffic.append(&rig, 1).await;
     until_owned_by(&rig, "one", "a#1", 5).await;
     claim_status(&rig, "one", "other#3", 9).await;
     let fence = owner.fence().await;
-    assert_eq!(fence, (one.bucket, Epoch(9), "other#3".to_owned()));
+    assert_eq!(fence, (traffic.bucket, Epoch(9), "other#3".to_owned()));
     let version = rig.ingestors().get("one").await.unwrap().resource_version();
-    one.append(&rig, 5).await;
+    traffic.append(&rig, 5).await;
     sleep(Duration::from_mins(2)).await;
     let now = rig.ingestors().get("one").await.unwrap();
     assert_eq!(now.resource_version(), version);
     assert_eq!(owner.notices().await, [], "once");
     // The bucket is issued again, under a higher epoch.
-    owner.engine.own(&[(one.bucket, Epoch(10))]);
+    owner.engine.own(&[(traffic.bucket, Epoch(10))]);
     until_owned_by(&rig, "one", "a#1", 10).await;
     rig.close().await;
 }
@@ -263,30 +249,27 @@ async fn foreign_status_fences_once() {
 async fn refusal_fences_blind_owner() {
     for refusal in [Fault::Conflict, Fault::Forbidden, Fault::Invalid] {
         let mut rig = Rig::new().await;
-        let mut one = Traffic::new(&rig, "one", json!({})).await;
+        let mut traffic = Traffic::new(&rig, "one", json!({})).await;
         // The engine lists the Ingestors once, and its watch never works.
         let watch = On::verb(Verb::Watch).resource("ingestors");
         rig.fail(watch, Fault::InternalError);
         let mut owner = replica(&mut rig, "a#1");
-        rig.until("it has listed them", || async {
-            !owner.engine.survey().await.is_empty()
-        })
-        .await;
+        owner.engine.listed().await;
         let list = On::verb(Verb::List).resource("ingestors");
         rig.fail(list, Fault::InternalError);
         let patch = On::verb(Verb::Patch).resource("ingestors").name("one");
         claim_status(&rig, "one", "other#3", 9).await;
         rig.faults().plan(1, patch, refusal);
         owner.own_all(5);
-        one.append(&rig, 1).await;
+        traffic.append(&rig, 1).await;
         let fence = owner.fence().await;
-        let expected = (one.bucket, Epoch(9), "other#3".to_owned());
+        let expected = (traffic.bucket, Epoch(9), "other#3".to_owned());
         assert_eq!(fence, expected, "{refusal:?}");
         sleep(Duration::from_mins(5)).await;
         let status = rig.status("one").await.unwrap();
         assert_eq!(status.owner.unwrap().holder, "other#3");
         assert_eq!(status.counters, None);
-        assert_eq!(owner.notices().await, Vec::<Notice>::new(), "once");
+        assert_eq!(owner.notices().await, [], "once");
         rig.close().await;
     }
 }
@@ -294,7 +277,7 @@ async fn refusal_fences_blind_owner() {
 #[tokio::test(start_paused = true)]
 async fn exhausted_epoch_makes_an_event() {
     let mut rig = Rig::new().await;
-    let mut one = Traffic::new(&rig, "one", json!({})).await;
+    let mut traffic = Traffic::new(&rig, "one", json!({})).await;
     Traffic::new(&rig, "other", json!({})).await;
     // Somebody has edited the epoch alone.
     Traffic::new(&rig, "edited", json!({})).await;
@@ -303,8 +286,12 @@ async fn exhausted_epoch_makes_an_event() {
     claim_status(&rig, "edited", "a#1", (1 << 52) - 1).await;
     let owner = replica(&mut rig, "a#1");
     owner.own_all(5);
-    one.append(&rig, 3).await;
-    assert_eq!(rig.finished(&one.uid).await.observed, 3, "its events go on");
+    traffic.append(&rig, 3).await;
+    assert_eq!(
+        rig.finished(&traffic.uid).await.observed,
+        3,
+        "its events go on"
+    );
     sleep(Duration::from_mins(10)).await;
     let events = async || {
         let events = rig.api::<Event>().items().await;
@@ -323,7 +310,7 @@ async fn exhausted_epoch_makes_an_event() {
         [("EpochExhausted", "edited"), ("EpochExhausted", "one")],
         "once, and of those alone"
     );
-    assert_eq!(first[1].2.as_deref(), Some(&*one.uid.0));
+    assert_eq!(first[1].2.as_deref(), Some(&*traffic.uid.0));
     sleep(Duration::from_hours(1)).await;
     let count = events().await.len();
     assert_eq!(count, 4, "again, before the API server forgets it");

@@ -10,55 +10,48 @@ use zen_fabric::journal::{
 use super::rig::local;
 use crate::interceptor::{Call, Interceptor, intercept};
 
-/// Wraps a journal, and calls a function before each read of events. The function gets the Ingestor, and the
-/// position in the journal after which the read begins.
-struct Tap<F>(F);
+struct Hooks<B, A> {
+    before: B,
+    after: A,
+}
 
-/// Wraps a journal, and delays the result of each read of events. After the read it calls the function `F`, which
-/// returns a future, and gives the result when this future has finished.
-struct Delay<F>(F);
-
-/// Returns a journal that calls `on_fetch` before each read of events. `on_fetch` gets the Ingestor, and the
-/// position in the journal after which the read begins.
+/// Returns a journal that calls `before` ahead of each fetch, with the position after which the fetch begins.
 pub(super) fn tapped(
     journal: &Arc<Wal>,
-    on_fetch: impl Fn(&IngestorUid, Option<Position>) + Send + Sync + 'static,
+    before: impl Fn(&IngestorUid, Option<Position>) + Send + Sync + 'static,
 ) -> Arc<dyn Source> {
-    intercept(local(Arc::clone(journal) as _), Tap(on_fetch))
+    let after = || ready(()).boxed();
+    intercept(local(Arc::clone(journal) as _), Hooks { before, after })
 }
 
-/// Returns a journal that delays the result of each read of events. It calls `until` after the read, and waits for
-/// the returned future.
+/// Returns a journal that holds the result of each fetch back until the future from `after` has finished.
 pub(super) fn delayed(
     journal: &Arc<Wal>,
-    until: impl Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static,
+    after: impl Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static,
 ) -> Arc<dyn Source> {
-    intercept(local(Arc::clone(journal) as _), Delay(until))
+    let before = |_: &IngestorUid, _| {};
+    intercept(local(Arc::clone(journal) as _), Hooks { before, after })
 }
 
-impl<F> fmt::Debug for Tap<F> {
+impl<B, A> fmt::Debug for Hooks<B, A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Tap")
+        f.write_str("Hooks")
     }
 }
 
-impl<F> fmt::Debug for Delay<F> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Delay")
-    }
-}
-
-impl<F: Fn(&IngestorUid, Option<Position>) + Send + Sync + 'static> Interceptor for Tap<F> {
+impl<B, A> Interceptor for Hooks<B, A>
+where
+    B: Fn(&IngestorUid, Option<Position>) + Send + Sync + 'static,
+    A: Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static,
+{
     fn pass(&self, call: Call<'_>) -> BoxFuture<'_, Result<(), SubscriptionError>> {
         if let Call::Fetch(ingestor, after) = call {
-            (self.0)(ingestor, after);
+            (self.before)(ingestor, after);
         }
         ready(Ok(())).boxed()
     }
-}
 
-impl<F: Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static> Interceptor for Delay<F> {
     fn fetched(&self, _holder: &Holder, _fetched: &Fetched) -> BoxFuture<'_, ()> {
-        (self.0)()
+        (self.after)()
     }
 }

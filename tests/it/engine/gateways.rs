@@ -105,7 +105,7 @@ impl Gateways {
     }
 
     /// Waits until all events of a gateway are processed.
-    pub(super) async fn until_processed(&self, gateway: usize) {
+    pub(super) async fn finished_in(&self, gateway: usize) {
         let is_done = async || self.backlog(gateway) == 0;
         self.until("the backlog is finished", is_done).await;
     }

@@ -1,15 +1,11 @@
-//! Simulates the connection between a core and a gateway's journal. The connection can break or hang, and it counts
-//! successful calls.
+//! Simulates the connection between a core and a gateway's journal. It can break or hang, and counts calls.
 
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
-use futures::{FutureExt as _, future::BoxFuture};
+use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
 use tokio::{sync::watch, time::sleep};
 use zen_fabric::journal::{Source, SubscriptionError};
 
@@ -18,36 +14,33 @@ use crate::interceptor::{Call, Interceptor, intercept};
 /// Name of the gateway's Pod to which the simulated connection leads.
 pub(super) const GATEWAY: &str = "gateway-1";
 
-/// State of a connection that works without delay.
 pub(super) const UP: State = State::Up(Duration::ZERO);
 
-/// State of the simulated connection between a core and a gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
     /// Calls to the gateway succeed after this delay.
     Up(Duration),
     /// Calls to the gateway fail at once, as if it can't be reached.
     Broken,
-    /// The gateway does not answer calls.
     Hung,
 }
 
 /// Number of calls that have reached the gateway over the simulated connection, by kind.
-#[derive(Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct CallCounts {
-    pub(super) opens: AtomicUsize,
-    pub(super) claims: AtomicUsize,
-    pub(super) commits: AtomicUsize,
-    pub(super) specs: AtomicUsize,
+    pub(super) opens: usize,
+    pub(super) claims: usize,
+    pub(super) commits: usize,
+    pub(super) specs: usize,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Link {
     source: Arc<dyn Source>,
     state: watch::Sender<State>,
-    calls: Arc<CallCounts>,
+    calls: Arc<Mutex<CallCounts>>,
     /// True if the gateway is of an earlier release, which accepts events only from webhooks, not from watches.
-    is_old: bool,
+    pub(super) is_old: bool,
 }
 
 impl Link {
@@ -60,12 +53,6 @@ impl Link {
         }
     }
 
-    /// Makes this a simulated connection to a gateway of an earlier release.
-    pub(super) fn of_earlier_release(self) -> Self {
-        let is_old = true;
-        Self { is_old, ..self }
-    }
-
     /// Returns the gateway's journal as a core reaches it over this simulated connection.
     pub(super) fn source(&self) -> Arc<dyn Source> {
         intercept(Arc::clone(&self.source), self.clone())
@@ -75,8 +62,8 @@ impl Link {
         self.state.send_replace(state);
     }
 
-    pub(super) fn calls(&self) -> &CallCounts {
-        &self.calls
+    pub(super) fn calls(&self) -> CallCounts {
+        *self.calls.lock().unwrap()
     }
 
     async fn transmit(&self) -> Result<(), SubscriptionError> {
@@ -100,21 +87,16 @@ impl Link {
 
 impl Interceptor for Link {
     fn pass(&self, call: Call<'_>) -> BoxFuture<'_, Result<(), SubscriptionError>> {
-        let counter = match call {
-            Call::Open => Some(&self.calls.opens),
-            Call::Claim => Some(&self.calls.claims),
-            Call::Commit => Some(&self.calls.commits),
-            Call::Spec => Some(&self.calls.specs),
-            Call::Append | Call::Ready | Call::Fetch(..) | Call::Oldest => None,
+        let count: fn(&mut CallCounts) = match call {
+            Call::Open => |calls| calls.opens += 1,
+            Call::Claim => |calls| calls.claims += 1,
+            Call::Commit => |calls| calls.commits += 1,
+            Call::Spec => |calls| calls.specs += 1,
+            Call::Append | Call::Ready | Call::Fetch(..) | Call::Oldest => |_| {},
         };
-        async move {
-            self.transmit().await?;
-            if let Some(counter) = counter {
-                counter.fetch_add(1, Ordering::SeqCst);
-            }
-            Ok(())
-        }
-        .boxed()
+        self.transmit()
+            .map_ok(move |()| count(&mut self.calls.lock().unwrap()))
+            .boxed()
     }
 
     fn breaks(&self) -> BoxFuture<'_, SubscriptionError> {

@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::json;
 use tokio::time::sleep;
-use zen_fabric::{api::Ingestor, ops::time::Clock as _};
+use zen_fabric::{
+    api::{Ingestor, Observation},
+    ops::time::Clock as _,
+};
 
 use super::{pods::Pods, rig::Rig};
 use crate::common::api::uid_of;
@@ -36,10 +39,8 @@ async fn until_ready(rig: &Rig, reason: &str, text: &str) {
 async fn until_observed(rig: &Rig, written: &BTreeSet<String>) {
     rig.until("every line is observed", || async {
         let all = rig.observations().await;
-        let lines: BTreeSet<String> = all
-            .iter()
-            .map(|one| one.spec.details["line"].as_str().unwrap().to_owned())
-            .collect();
+        let line = |made: &Observation| made.spec.details["line"].as_str().unwrap().to_owned();
+        let lines: BTreeSet<_> = all.iter().map(line).collect();
         assert_eq!(lines.len(), all.len(), "a line became two");
         lines == *written
     })
@@ -85,7 +86,6 @@ async fn lines_come_once_across_restarts() {
     assert_eq!(tally.observed, 360, "none is told twice");
     let source = rig.status("lines").await.unwrap().source.unwrap();
     assert_eq!(source.gaps, 0);
-    drop(engine);
     rig.close().await;
 }
 
@@ -108,8 +108,7 @@ async fn rotated_lines_are_reported() {
     let _engine = rig.engine().await;
     until_observed(&rig, &["first", "last"].map(str::to_owned).into()).await;
     let text = "before all lines were read";
-    rig.until_condition("lines", "Degraded", "ChangesMissed", text)
-        .await;
+    rig.until_degraded("lines", "ChangesMissed", text).await;
     let series =
         r#"source_missed_timestamp_seconds{ingestor="lines",missed="lines",namespace="team"}"#;
     assert!(rig.metric(series).is_some());

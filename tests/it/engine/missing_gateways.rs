@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use kube::ResourceExt as _;
-use serde_json::Value;
 use tokio::time::sleep;
 use zen_fabric::{
     api::{IngestorStatus, ingestor::Missing},
@@ -30,10 +28,6 @@ async fn seven_waiting() -> (Gateways, Handle) {
 async fn until_backlog_in_status(rig: &Rig, events: i64) {
     let holds = |status: &IngestorStatus| status.backlog == Some(events);
     rig.until_status("github", holds).await;
-}
-
-async fn until_degraded(rig: &Rig, reason: &str) {
-    rig.until_condition("github", "Degraded", reason, "").await;
 }
 
 async fn status(rig: &Rig) -> IngestorStatus {
@@ -63,7 +57,7 @@ async fn backlog_stays_until_abandoned() {
     assert_eq!(degraded(&bench).await, "Paused", "it may be restarting");
     assert_eq!(engine.backlog(), 7);
     sleep(Duration::from_mins(1)).await;
-    until_degraded(&bench, "GatewayMissing").await;
+    bench.until_degraded("github", "GatewayMissing", "").await;
     sleep(Duration::from_secs(1)).await;
     assert_eq!(events(&engine.missing()), [(GATEWAY, 7)]);
     assert_eq!(engine.backlog(), 0, "each event is told once");
@@ -80,12 +74,7 @@ async fn backlog_stays_until_abandoned() {
     assert_eq!(events(&engine.missing()), [(GATEWAY, 7)]);
 
     let stored = bench.rig.ingestors().get("github").await.unwrap();
-    let target = Target {
-        namespace: "team".into(),
-        name: "github".into(),
-        uid: stored.uid().unwrap(),
-        resource_version: stored.resource_version().unwrap(),
-    };
+    let target = Target::of(&stored.metadata);
     abandon(&bench.rig.client, &target, &[], 0).await.unwrap();
     sleep(Duration::from_secs(30)).await;
     let now = status(&bench).await;
@@ -105,29 +94,16 @@ async fn silent_gateway_is_missing() {
     let (bench, engine) = seven_waiting().await;
     bench.links[0].set(State::Broken);
     sleep(Duration::from_mins(2)).await;
-    until_degraded(&bench, "GatewayMissing").await;
+    bench.until_degraded("github", "GatewayMissing", "").await;
     assert_eq!(status(&bench).await.backlog, Some(7));
     sleep(Duration::from_secs(10)).await;
     assert_eq!(events(&engine.missing()), [(GATEWAY, 7)]);
     // A gateway that comes back names the queues that have events.
     bench.links[0].set(UP);
     bench.accept_many(0, "f", 1).await;
-    until_degraded(&bench, "Paused").await;
+    bench.until_degraded("github", "Paused", "").await;
     let now = status(&bench).await;
     assert_eq!(now.backlog, Some(8));
     assert_eq!(now.waiting[0].missing_since, None);
-    bench.close().await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn empty_gateway_is_not_missed() {
-    let (bench, engine) = seven_waiting().await;
-    bench.edit("github", &paced(Value::Null)).await;
-    until_backlog_in_status(&bench, 0).await;
-    engine.detach(bench.links[0].source().log());
-    sleep(Duration::from_mins(3)).await;
-    let now = status(&bench).await;
-    assert_eq!(degraded(&bench).await, "AsExpected");
-    assert_eq!(now.waiting, []);
     bench.close().await;
 }

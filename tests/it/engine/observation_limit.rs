@@ -32,8 +32,7 @@ async fn flooding_namespace_waits_alone() {
     rig.max_observations = 2_000;
     let engine = rig.engine().await;
     let advice = "max-observations";
-    rig.until_condition("mad", "Degraded", "WritesHeld", advice)
-        .await;
+    rig.until_degraded("mad", "WritesHeld", advice).await;
 
     let other = namespace(&rig.client, "other").await;
     let object = ingestor_manifest("other", "quiet", json!({}));
@@ -54,11 +53,8 @@ async fn flooding_namespace_waits_alone() {
     rig.max_observations = 5_000;
     let _engine = rig.engine().await;
     assert_eq!(rig.finished(&mad).await.observed, 2_500);
-    let records = stored(&rig).await;
-    let records: BTreeSet<_> = records
-        .iter()
-        .map(|one| one.annotations()["zen.io/record"].clone())
-        .collect();
+    let record = |made: &Observation| made.annotations()["zen.io/record"].clone();
+    let records: BTreeSet<_> = stored(&rig).await.iter().map(record).collect();
     assert_eq!(records.len(), 2_505);
     rig.close().await;
 }

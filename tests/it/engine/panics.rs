@@ -14,8 +14,7 @@ use zen_fabric::journal::{IngestorUid, Journal as _, Source};
 use super::{fetch_hooks::tapped, rig::Rig};
 use crate::common::api::uid_of;
 
-/// Returns a journal that panics when a core reads events of the Ingestor `victim`, but only the first `times`
-/// times. Also returns the number of panics that are still to come.
+/// Returns a journal that panics at the first `times` fetches for `victim`, and the number of panics still to come.
 fn panicking(rig: &Rig, victim: &IngestorUid, times: u32) -> (Arc<dyn Source>, Arc<AtomicU32>) {
     let (victim, left) = (victim.clone(), Arc::new(AtomicU32::new(times)));
     let panics_left = Arc::clone(&left);
@@ -40,22 +39,12 @@ async fn panic_is_contained_and_heals() {
     let (journal, panics_left) = panicking(&rig, &uid_of(&bad), 8);
     let engine = rig.engine_on(journal).await;
     assert_eq!(rig.finished(&uid_of(&good)).await.observed, 1);
-    rig.until("the status tells it", async || {
-        let degraded = rig.condition("bad", "Degraded").await;
-        degraded.is_some_and(|it| it.status == "True" && it.message.contains("engine failed"))
-    })
-    .await;
-    assert!(
-        panics_left.load(Ordering::SeqCst) > 0,
-        "told while it lasts"
-    );
+    let message = "engine failed";
+    rig.until_degraded("bad", "WritesHeld", message).await;
+    assert!(panics_left.load(Ordering::SeqCst) > 0, "while it lasts");
     // No further event comes, and still the work goes on.
     assert_eq!(rig.finished(&uid_of(&bad)).await.observed, 1);
-    rig.until("the status is well again", async || {
-        let degraded = rig.condition("bad", "Degraded").await;
-        degraded.is_some_and(|it| it.status == "False")
-    })
-    .await;
+    rig.until_degraded("bad", "AsExpected", "").await;
     assert!(engine.drain(Duration::from_secs(5)).await);
     rig.close().await;
 }

@@ -1,5 +1,4 @@
-//! Simulates an API server that shows Pods and their logs, including log rotation. The embedded API has neither
-//! Pods nor logs.
+//! Simulates an API server with Pods and their logs, including log rotation. The embedded API has neither.
 
 use std::{
     collections::BTreeMap,
@@ -9,7 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::stream;
+use futures::{StreamExt as _, stream};
 use http::{Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, Full, StreamBody, combinators::UnsyncBoxBody};
@@ -54,16 +53,9 @@ struct Pod {
 impl Pod {
     fn object(&self, name: &str) -> Value {
         let ended = json!({ "terminated": { "exitCode": 1 } });
-        let state = if self.is_running {
-            json!({ "running": {} })
-        } else {
-            ended.clone()
-        };
-        let last = if self.starts.len() > 1 {
-            ended
-        } else {
-            json!({})
-        };
+        let (running, none) = (json!({ "running": {} }), json!({}));
+        let state = if self.is_running { &running } else { &ended };
+        let last = if self.starts.len() > 1 { &ended } else { &none };
         json!({
             "apiVersion": "v1", "kind": "Pod",
             "metadata": {
@@ -92,13 +84,13 @@ where
 {
     let (sender, mut lines) = unbounded_channel();
     tokio::spawn(produce(sender));
-    let frames = stream::poll_fn(move |context| {
-        let line = lines.poll_recv(context);
-        line.map(|line| {
-            line.map(|line: String| Ok::<_, Infallible>(Frame::data(Bytes::from(line))))
-        })
-    });
+    let lines = stream::poll_fn(move |context| lines.poll_recv(context));
+    let frames = lines.map(|line: String| Ok::<_, Infallible>(Frame::data(Bytes::from(line))));
     answer(200, StreamBody::new(frames))
+}
+
+fn parameter<'a>(query: &'a str, prefix: &str) -> Option<&'a str> {
+    query.split('&').find_map(|pair| pair.strip_prefix(prefix))
 }
 
 fn refusal(code: u16) -> Response<Content> {
@@ -107,13 +99,13 @@ fn refusal(code: u16) -> Response<Content> {
 }
 
 impl Pods {
-    fn change<T>(&self, name: &str, change: impl FnOnce(&mut Pod) -> T) -> T {
+    fn change(&self, name: &str, change: impl FnOnce(&mut Pod)) {
         let mut state = self.0.lock().unwrap();
         state.version += 1;
         let version = state.version;
         let pod = state.pods.entry(name.to_owned()).or_default();
         pod.version = version;
-        change(pod)
+        change(pod);
     }
 
     /// Starts the simulated Pod's container, or restarts it.
@@ -135,8 +127,7 @@ impl Pods {
         lines.push((time, text.to_owned()));
     }
 
-    /// Rotates the simulated Pod's log: from now on, the API server no longer returns the lines that the log has so
-    /// far.
+    /// Rotates a Pod's log: the lines that it has so far are no longer returned.
     pub(super) fn rotate(&self, name: &str) {
         let mut state = self.0.lock().unwrap();
         let pod = state.pods.get_mut(name).unwrap();
@@ -176,19 +167,15 @@ impl Pods {
 
     fn list(&self) -> Response<Content> {
         let state = self.0.lock().unwrap();
-        let items: Vec<Value> = state
-            .pods
-            .iter()
-            .map(|(name, pod)| pod.object(name))
-            .collect();
+        let pods = state.pods.iter();
+        let items: Vec<Value> = pods.map(|(name, pod)| pod.object(name)).collect();
         let metadata = json!({ "resourceVersion": (state.version + 1).to_string() });
         let list =
             json!({ "apiVersion": "v1", "kind": "PodList", "metadata": metadata, "items": items });
         answer(200, Full::from(list.to_string()))
     }
 
-    /// Returns the simulated Pods that have changed after the resource version `version`, as events of a watch, and
-    /// the newest resource version.
+    /// Returns the changes after a resource version as lines of a watch, and the newest version.
     fn changes_since(&self, version: u64) -> (Vec<String>, u64) {
         let state = self.0.lock().unwrap();
         let new = state.pods.iter().filter(|(_, pod)| pod.version > version);
@@ -200,9 +187,7 @@ impl Pods {
 
     fn watch(&self, query: &str) -> Response<Content> {
         let pods = self.clone();
-        let from = query
-            .split('&')
-            .find_map(|parameter| parameter.strip_prefix("resourceVersion="));
+        let from = parameter(query, "resourceVersion=");
         // A list says one more than its newest object has, so that nothing is shown twice.
         let mut version: u64 = from.unwrap().parse::<u64>().unwrap() - 1;
         streamed(async move |lines| {
@@ -217,8 +202,7 @@ impl Pods {
         })
     }
 
-    /// Returns the log lines from the container's start number `start`, without the first `at` lines. Also returns
-    /// whether that run of the container has ended, so that no more lines follow.
+    /// Returns the lines of the container's run number `start` from `at` on, and whether that run has ended.
     fn log_lines(&self, name: &str, start: usize, at: usize) -> (Vec<(Timestamp, String)>, bool) {
         let state = self.0.lock().unwrap();
         let pod = &state.pods[name];
@@ -242,9 +226,7 @@ impl Pods {
                 (pod.starts.len() - 1, pod.rotated)
             }
         };
-        let since = query
-            .split('&')
-            .find_map(|parameter| parameter.strip_prefix("sinceTime="));
+        let since = parameter(query, "sinceTime=");
         let since = since.map(|time| time.replace("%3A", ":").parse::<Timestamp>().unwrap());
         let since = since.unwrap_or(Timestamp::MAX);
         let follow = query.contains("follow=true");

@@ -1,5 +1,4 @@
-//! Runs an engine, the event processing of a core, that the test gives and takes buckets, as the coordination of
-//! cores does.
+//! Runs an engine that the test gives and takes buckets, as the coordination of cores does.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -9,22 +8,17 @@ use zen_fabric::{
     journal::{BUCKETS, Bucket, Epoch, Holder},
 };
 
-use super::rig::Rig;
-
-/// Maximum time, in simulated time, that a test waits for a report of a core's event processing (the engine), such
-/// as "this bucket is released".
-const PATIENCE: Duration = Duration::from_hours(1);
+use super::rig::{PATIENCE, Rig};
 
 pub(super) struct Replica {
     pub(super) engine: Handle,
     notices: mpsc::Receiver<Vec<Notice>>,
-    /// Notices of the engine, such as "this bucket is released", that the test has received but not examined yet.
+    /// Notices that the test has received but not examined yet.
     unread: VecDeque<Notice>,
 }
 
 impl Replica {
-    /// Starts the engine of a simulated core. It may write to the API server, but isn't
-    /// connected to any journal yet.
+    /// Starts an engine that may write, but has no journal yet.
     pub(super) fn new(rig: &mut Rig, name: &str) -> Self {
         let engine = rig.idle_engine();
         engine.gate(true);
@@ -61,8 +55,7 @@ impl Replica {
         }
     }
 
-    /// Waits for the engine's next notice, which must say that the engine has given up a bucket. Returns the bucket
-    /// and its epoch, a number that rises when another core gets the bucket.
+    /// Waits for the next notice, which must report a release. Returns the bucket and its epoch.
     pub(super) async fn released(&mut self) -> (Bucket, Epoch) {
         match self.next().await {
             Notice::Released { bucket, epoch } => (bucket, epoch),
@@ -70,8 +63,7 @@ impl Replica {
         }
     }
 
-    /// Waits for the engine's next notice, which must say that a write was refused because another replica owns the
-    /// bucket. Returns the bucket, its epoch and its new owner.
+    /// Waits for the next notice, which must report a fence. Returns the bucket, its epoch and its new owner.
     pub(super) async fn fence(&mut self) -> (Bucket, Epoch, String) {
         match self.next().await {
             Notice::Fenced {

@@ -19,8 +19,7 @@ use super::{
     specs::expiring,
 };
 
-/// Returns an Ingestor's spec whose Observations are removed a minute after their creation. Equal events within
-/// three minutes count as one.
+/// Lets Observations expire after a minute, and counts equal events within three minutes as one.
 fn expiring_in_windows() -> Value {
     let mut spec = expiring();
     spec["dedup"] = json!({ "strategy": "fingerprint", "fields": ["eventType"], "window": "3m" });
@@ -28,10 +27,8 @@ fn expiring_in_windows() -> Value {
 }
 
 fn window_end(object: &Observation) -> Millis {
-    let end: jiff::Timestamp = object.annotations()[annotations::WINDOW_END]
-        .parse()
-        .unwrap();
-    Millis(end.as_millisecond())
+    let end = &object.annotations()[annotations::WINDOW_END];
+    Millis(end.parse::<jiff::Timestamp>().unwrap().as_millisecond())
 }
 
 async fn sleep_until(rig: &Rig, at: i64) {
@@ -43,8 +40,7 @@ async fn sleep_until(rig: &Rig, at: i64) {
 #[tokio::test(start_paused = true)]
 async fn removed_when_expired() {
     for hours_ahead in [0, 2] {
-        let mut rig = Rig::new().await;
-        let (uid, spec) = rig.accepting("github", expiring()).await;
+        let (mut rig, uid, spec) = Rig::with_ingestor(expiring()).await;
         let now = Millis(rig.clock.now().0 + hours_ahead * 3_600_000);
         rig.engine_clock = Arc::new(RuntimeClock::at(now));
         let _engine = rig.engine().await;
@@ -61,15 +57,13 @@ async fn removed_when_expired() {
 
 #[tokio::test(start_paused = true)]
 async fn open_window_keeps_observation() {
-    let mut rig = Rig::new().await;
-    let (uid, spec) = rig.accepting("github", expiring_in_windows()).await;
+    let (mut rig, uid, spec) = Rig::with_ingestor(expiring_in_windows()).await;
     let _engine = rig.engine().await;
     rig.push(&uid, spec, "e1").await;
     rig.finished(&uid).await;
     let mut made = rig.observations().await.remove(0);
     if window_end(&made).0 - rig.clock.now().0 < 150_000 {
-        // The rest of this window is too short for a sweep. So the next one is used, from its
-        // beginning on.
+        // The rest of this window is too short for a sweep. So the next one is used, from its beginning on.
         sleep_until(&rig, window_end(&made).0 + 1).await;
         rig.push(&uid, spec, "e2").await;
         rig.finished(&uid).await;
@@ -88,8 +82,7 @@ async fn open_window_keeps_observation() {
 
 #[tokio::test(start_paused = true)]
 async fn uncommitted_record_keeps_observation() {
-    let mut rig = Rig::new().await;
-    let (uid, spec) = rig.accepting("github", expiring()).await;
+    let (mut rig, uid, spec) = Rig::with_ingestor(expiring()).await;
     let engine = rig.engine().await;
     engine.gate(false);
     rig.push(&uid, spec, "e1").await;
@@ -107,8 +100,7 @@ async fn uncommitted_record_keeps_observation() {
 
 #[tokio::test(start_paused = true)]
 async fn waiting_record_keeps_observation() {
-    let mut rig = Rig::new().await;
-    let (uid, spec) = rig.accepting("github", expiring_in_windows()).await;
+    let (mut rig, uid, spec) = Rig::with_ingestor(expiring_in_windows()).await;
     let _engine = rig.engine().await;
     rig.push(&uid, spec, "e1").await;
     rig.finished(&uid).await;
@@ -128,8 +120,7 @@ async fn waiting_record_keeps_observation() {
 
 #[tokio::test(start_paused = true)]
 async fn failed_removal_blocks_no_other() {
-    let mut rig = Rig::new().await;
-    let (uid, spec) = rig.accepting("github", expiring()).await;
+    let (mut rig, uid, spec) = Rig::with_ingestor(expiring()).await;
     let _engine = rig.engine().await;
     for n in 0..20 {
         rig.push(&uid, spec, &format!("e{n}")).await;

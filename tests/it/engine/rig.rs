@@ -1,5 +1,4 @@
-//! Test environment with an embedded API, a journal on a simulated disk, and any number of engines, each the event
-//! processing of a core.
+//! Test environment with an embedded API, a journal on a simulated disk, and any number of engines.
 //!
 //! UIDs follow from the order of requests: two rigs that are asked the same have the same.
 
@@ -46,7 +45,7 @@ use crate::common::{
 };
 
 /// Maximum time that a test waits for a condition. It can be an hour, since time is simulated.
-const PATIENCE: Duration = Duration::from_hours(1);
+pub(super) const PATIENCE: Duration = Duration::from_hours(1);
 
 pub(super) struct Rig {
     pub(super) server: Server,
@@ -75,8 +74,7 @@ fn open(disk: &SimDisk, clock: &Arc<RuntimeClock>, seed: u64) -> Arc<Wal> {
     Wal::open_manual(disk, options, clock, seed).unwrap()
 }
 
-/// Returns the journal with the interface through which a core in the same process reads events. That interface
-/// also tells the core about the gateway, which is simulated here and accepts events for all Ingestors.
+/// Returns the journal as a core in the same process reads it. Its simulated gateway serves all Ingestors.
 pub(super) fn local(journal: Arc<dyn Journal>) -> Arc<dyn Source> {
     Arc::new(Local::new(journal, Arc::new(FakeFacts::serving_all())))
 }
@@ -116,6 +114,23 @@ impl Rig {
         rig
     }
 
+    /// Returns a rig that accepts events of the Ingestor `github`: see [`Self::accepting`].
+    pub(super) async fn with_ingestor(spec: Value) -> (Self, IngestorUid, SpecDigest) {
+        let rig = Self::new().await;
+        let (uid, digest) = rig.accepting("github", spec).await;
+        (rig, uid, digest)
+    }
+
+    /// Returns such a rig with an engine, for which the Observation of the event `e0` can't be created.
+    pub(super) async fn poisoned(spec: Value, fault: Fault) -> (Self, IngestorUid, SpecDigest) {
+        let (mut rig, uid, digest) = Self::with_ingestor(spec).await;
+        rig.push(&uid, digest, "e0").await;
+        rig.engine().await;
+        rig.finished(&uid).await;
+        rig.poison(&rig.observations().await[0], fault).await;
+        (rig, uid, digest)
+    }
+
     /// Starts the task that commits writes to the journal. It ends with the test or when the power is cut.
     fn start_committer(&mut self) {
         self.committing = self.tasks.token().child_token();
@@ -135,15 +150,13 @@ impl Rig {
         });
     }
 
-    /// Creates the journal of another gateway on its own simulated disk.
     pub(super) fn another_journal(&self, seed: u64) -> Arc<Wal> {
         let journal = open(&SimDisk::new(seed), &self.clock, seed);
         self.spawn_committer(Arc::clone(&journal), self.tasks.token());
         journal
     }
 
-    /// Simulates a power cut of the journal's disk, and opens the journal again. Before that, the test must stop
-    /// and drop the event processing (engine) of each core that reads from this journal.
+    /// Simulates a power cut of the journal's disk, and opens the journal again. All engines must be stopped.
     pub(super) async fn cut_power(&mut self) {
         self.disk.set_faults(DiskFaults {
             crash_after: Some(0),
@@ -160,8 +173,7 @@ impl Rig {
         self.start_committer();
     }
 
-    /// Makes the syncs of the journal's simulated disk fail, so that nothing is committed, or makes them work
-    /// again.
+    /// Makes the syncs of the journal's disk fail, so that nothing is committed, or makes them work again.
     pub(super) fn fail_syncs(&self, fail: bool) {
         self.disk.set_faults(DiskFaults {
             sync: if fail { 100 } else { 0 },
@@ -190,14 +202,12 @@ impl Rig {
         self.fail(observations(Verb::Create).name(&name), fault);
     }
 
-    /// Starts an engine, the event processing of a core, that owns all buckets. Each call uses a higher epoch, so
-    /// that earlier engines lose their buckets.
+    /// Starts an engine that owns all buckets. Each call uses a higher epoch, so that earlier engines lose them.
     pub(super) async fn engine(&mut self) -> Handle {
         self.engine_on(local(Arc::clone(&self.journal) as _)).await
     }
 
-    /// Starts an engine, the event processing of a core, that owns all buckets and reads the events of the journal
-    /// `log`.
+    /// Starts an engine that owns all buckets, and reads the journal through `log`.
     pub(super) async fn engine_on(&mut self, log: Arc<dyn Source>) -> Handle {
         let engine = self.idle_engine();
         let before = self.journal.highest_epoch();
@@ -208,7 +218,7 @@ impl Rig {
         engine
     }
 
-    /// Starts an engine, the event processing of a core. It owns no buckets, has no journal, and may not write yet.
+    /// Starts an engine that owns no buckets, has no journal, and may not write yet.
     pub(super) fn idle_engine(&mut self) -> Handle {
         self.engines += 1;
         let ports = Ports {
@@ -224,8 +234,7 @@ impl Rig {
         Engine::start(options, ports, &self.registry, &readiness, &self.tasks).unwrap()
     }
 
-    /// Returns the value of a Prometheus metric of the engine that was started last. `series` is the metric's name
-    /// with its labels.
+    /// Returns the value of a series, given with its labels, of the engine that was started last.
     pub(super) fn metric(&self, series: &str) -> Option<String> {
         let text = zen_fabric::ops::metrics::text(&self.registry).unwrap();
         let text = String::from_utf8(text).unwrap();
@@ -251,14 +260,12 @@ impl Rig {
         common::namespace(&self.client, "team").await;
     }
 
-    /// Changes the spec of an Ingestor, as a user would.
     pub(super) async fn edit(&self, name: &str, spec: &Value) -> Ingestor {
         let patch = json!({ "spec": spec });
         self.ingestors().merge_patch(name, patch).await
     }
 
-    /// Creates an Ingestor, and stores its current spec in the journal, so that events can refer to it. Returns the
-    /// Ingestor's UID and the spec's digest.
+    /// Creates an Ingestor, and stores its spec in the journal. Returns its UID and the spec's digest.
     pub(super) async fn accepting(&self, name: &str, spec: Value) -> (IngestorUid, SpecDigest) {
         let ingestor = self.ingestor(name, spec).await;
         (uid_of(&ingestor), self.put_spec(&ingestor).await)
@@ -282,8 +289,13 @@ impl Rig {
 
     /// Appends an event whose body says that it is a push.
     pub(super) async fn push(&self, uid: &IngestorUid, spec: SpecDigest, event_id: &str) {
-        self.append(uid, spec, event_id, &json!({ "kind": "push" }))
-            .await;
+        let body = json!({ "kind": "push" });
+        self.append(uid, spec, event_id, &body).await;
+    }
+
+    /// Appends `count` events at once, all with the id `e0`.
+    pub(super) async fn push_copies(&self, uid: &IngestorUid, spec: SpecDigest, count: usize) {
+        join_all((0..count).map(|_| self.push(uid, spec, "e0"))).await;
     }
 
     /// Appends `count` events at once. Their ids begin with `id` and end with a number.
@@ -320,7 +332,6 @@ impl Rig {
         self.until(&format!("{count} Observations"), holds).await;
     }
 
-    /// Waits until `holds` accepts the status of an Ingestor.
     pub(super) async fn until_status(&self, name: &str, holds: impl Fn(&IngestorStatus) -> bool) {
         let holds = async || self.status(name).await.as_ref().is_some_and(&holds);
         self.until(&format!("a status of {name}"), holds).await;
@@ -330,11 +341,13 @@ impl Rig {
     pub(super) async fn until_condition(&self, name: &str, kind: &str, reason: &str, text: &str) {
         let holds = async || {
             let found = self.condition(name, kind).await;
-            found.is_some_and(|condition| {
-                condition.reason == reason && condition.message.contains(text)
-            })
+            found.is_some_and(|found| found.reason == reason && found.message.contains(text))
         };
         self.until(&format!("{kind} {reason}: {text}"), holds).await;
+    }
+
+    pub(super) async fn until_degraded(&self, name: &str, reason: &str, text: &str) {
+        self.until_condition(name, "Degraded", reason, text).await;
     }
 
     pub(super) async fn until(&self, what: &str, holds: impl AsyncFn() -> bool) {
@@ -344,8 +357,8 @@ impl Rig {
             }
         };
         let waited = tokio::time::timeout(PATIENCE, waiting).await;
-        waited
-            .unwrap_or_else(|_| panic!("never came: {what}; tallies {:?}", self.journal.tallies()));
+        let tallies = || self.journal.tallies();
+        assert!(waited.is_ok(), "never came: {what}; {:?}", tallies());
     }
 
     /// Returns the API of a kind in the namespace `team`.
@@ -361,12 +374,9 @@ impl Rig {
         self.ingestors().get(name).await.unwrap().status
     }
 
-    /// Returns a condition in the status of an Ingestor, such as `Degraded`.
     pub(super) async fn condition(&self, name: &str, kind: &str) -> Option<Condition> {
-        let conditions = self.status(name).await?.conditions;
-        conditions
-            .into_iter()
-            .find(|condition| condition.type_ == kind)
+        let mut conditions = self.status(name).await?.conditions.into_iter();
+        conditions.find(|condition| condition.type_ == kind)
     }
 
     pub(super) async fn observations(&self) -> Vec<Observation> {
@@ -376,6 +386,11 @@ impl Rig {
     pub(super) async fn close(self) {
         self.tasks.stop(Duration::from_secs(60)).await.unwrap();
     }
+}
+
+/// Returns how many events became Observations, duplicates and dead letters.
+pub(super) fn ends(tally: Tally) -> (u64, u64, u64) {
+    (tally.observed, tally.deduplicated, tally.dead_lettered)
 }
 
 /// Returns requests of this kind for Observations, on which a test plans faults.

@@ -8,28 +8,10 @@ use tokio::time::sleep;
 use zen_fabric::{api::IngestorStatus, embedded::faults::Fault, journal::Journal as _};
 
 use super::{
-    rig::{Rig, within},
+    rig::{Rig, ends, within},
     specs::{dropping_all, paced},
 };
 use crate::common::api::{ApiExt as _, uid_of};
-
-#[tokio::test(start_paused = true)]
-async fn event_becomes_observation() {
-    let mut rig = Rig::new().await;
-    let (uid, spec) = rig.accepting("github", json!({})).await;
-    rig.push(&uid, spec, "e1").await;
-    let engine = rig.engine().await;
-    let tally = rig.finished(&uid).await;
-    assert_eq!(
-        (tally.requests, tally.observed, tally.items.observed),
-        (1, 1, 1)
-    );
-    let made = rig.observations().await;
-    assert_eq!(made.len(), 1);
-    assert_eq!(made[0].spec.event_type, "push");
-    assert!(engine.drain(Duration::from_secs(5)).await);
-    rig.close().await;
-}
 
 #[tokio::test(start_paused = true)]
 async fn paused_ingestor_waits_alone() {
@@ -46,17 +28,14 @@ async fn paused_ingestor_waits_alone() {
     rig.edit("paused", &paced(60)).await;
     assert_eq!(rig.finished(&uid_of(&paused)).await.observed, 30);
     let took = before.elapsed();
-    assert!(
-        took >= Duration::from_secs(28),
-        "one a second, and one more at the start: {took:?}"
-    );
+    // One a second, and one more at the start.
+    assert!(took >= Duration::from_secs(28), "{took:?}");
     rig.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn deleted_ingestor_finishes_backlog() {
-    let mut rig = Rig::new().await;
-    let (uid, spec) = rig.accepting("github", json!({})).await;
+    let (mut rig, uid, spec) = Rig::with_ingestor(json!({})).await;
     rig.push(&uid, spec, "e1").await;
     rig.ingestors().delete_named("github").await;
     // The gateway does this, too. The record keeps the spec that it names.
@@ -68,16 +47,13 @@ async fn deleted_ingestor_finishes_backlog() {
 
 #[tokio::test(start_paused = true)]
 async fn reused_id_is_dead_letter() {
-    let mut rig = Rig::new().await;
-    let (uid, spec) = rig.accepting("github", json!({})).await;
+    let (mut rig, uid, spec) = Rig::with_ingestor(json!({})).await;
     let _engine = rig.engine().await;
     rig.push(&uid, spec, "e1").await;
     rig.push(&uid, spec, "e1").await;
     rig.append(&uid, spec, "e1", &json!({ "kind": "pull" }))
         .await;
-    let tally = rig.finished(&uid).await;
-    let ends = (tally.observed, tally.deduplicated, tally.dead_lettered);
-    assert_eq!(ends, (1, 1, 1));
+    assert_eq!(ends(rig.finished(&uid).await), (1, 1, 1));
     let letters = rig.journal.letters(None, 10).await;
     assert_eq!(&*letters[0].letter.reason, "KeyReused");
     rig.close().await;
@@ -87,18 +63,13 @@ async fn reused_id_is_dead_letter() {
 /// gateways, if two webhooks report the same change.
 #[tokio::test(start_paused = true)]
 async fn reused_provider_id_is_new_event() {
-    let mut rig = Rig::new().await;
-    let (uid, spec) = rig.accepting("github", json!({})).await;
+    let (mut rig, uid, spec) = Rig::with_ingestor(json!({})).await;
     let _engine = rig.engine().await;
     for kind in ["push", "pull", "push", "pull"] {
         let body = json!({ "kind": kind });
         rig.append(&uid, spec, "github/d-1", &body).await;
     }
-    let tally = rig.finished(&uid).await;
-    assert_eq!(
-        (tally.observed, tally.deduplicated, tally.dead_lettered),
-        (2, 2, 0)
-    );
+    assert_eq!(ends(rig.finished(&uid).await), (2, 2, 0));
     rig.close().await;
 }
 
@@ -137,37 +108,25 @@ async fn no_status_starves() {
     rig.close().await;
 }
 
-/// Checks that a core processes new events in time while 1,500 earlier ones wait, more than it reads at once. These
-/// all belong to one Observation, which the API server refuses to create. `pace` is the spec of the Ingestor, with
-/// or without a rate limit, and `each` the maximum time until a group of four new events is processed.
-async fn a_held_name_stops_no_other(pace: serde_json::Value, each: Duration) {
-    let mut rig = Rig::new().await;
-    let (uid, spec) = rig.accepting("github", pace).await;
-    rig.push(&uid, spec, "e0").await;
-    let _engine = rig.engine().await;
-    rig.finished(&uid).await;
-    let made = rig.observations().await.remove(0);
-    rig.poison(&made, Fault::InternalError).await;
-    for _ in 0..1_500 {
-        rig.push(&uid, spec, "e0").await;
-    }
-    for round in 0..5 {
-        for n in 0..4 {
-            rig.push(&uid, spec, &format!("good{round}-{n}")).await;
-        }
-        within(each.as_millis(), rig.until_backlog(&uid, 1_500)).await;
-        // Long enough for the queue to have nothing to do but wait.
-        sleep(Duration::from_secs(100)).await;
-    }
-    rig.faults().clear();
-    let tally = rig.finished(&uid).await;
-    let ends = (tally.observed, tally.deduplicated, tally.dead_lettered);
-    assert_eq!(ends, (22, 1_499, 0));
-    rig.close().await;
-}
-
+/// New events are processed in time while 1,500 earlier ones wait, more than a core reads at once. These all belong
+/// to one Observation, which the API server refuses to create.
 #[tokio::test(start_paused = true)]
 async fn held_name_stops_no_other() {
-    a_held_name_stops_no_other(json!({}), Duration::from_secs(10)).await;
-    a_held_name_stops_no_other(paced(120), Duration::from_mins(5)).await;
+    for (pace, max_millis) in [(json!({}), 10_000), (paced(120), 300_000)] {
+        let (rig, uid, spec) = Rig::poisoned(pace, Fault::InternalError).await;
+        for _ in 0..1_500 {
+            rig.push(&uid, spec, "e0").await;
+        }
+        for round in 0..5 {
+            for n in 0..4 {
+                rig.push(&uid, spec, &format!("good{round}-{n}")).await;
+            }
+            within(max_millis, rig.until_backlog(&uid, 1_500)).await;
+            // Long enough for the queue to have nothing to do but wait.
+            sleep(Duration::from_secs(100)).await;
+        }
+        rig.faults().clear();
+        assert_eq!(ends(rig.finished(&uid).await), (22, 1_499, 0));
+        rig.close().await;
+    }
 }

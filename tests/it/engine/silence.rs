@@ -17,9 +17,7 @@ async fn silences(rig: &Rig) -> Vec<bool> {
 
 #[tokio::test(start_paused = true)]
 async fn silence_and_return_are_observed() {
-    let mut rig = Rig::new().await;
-    let spec = json!({ "silentAfter": "1m" });
-    let (uid, spec) = rig.accepting("backup", spec).await;
+    let (mut rig, uid, spec) = Rig::with_ingestor(json!({ "silentAfter": "1m" })).await;
     let engine = rig.engine().await;
     for number in 0..4 {
         rig.push(&uid, spec, &format!("e{number}")).await;
@@ -28,10 +26,8 @@ async fn silence_and_return_are_observed() {
     assert!(silences(&rig).await.is_empty());
 
     let last = rig.clock.now().0 - 30_000;
-    rig.until("it is silent", || async {
-        !silences(&rig).await.is_empty()
-    })
-    .await;
+    let is_silent = async || !silences(&rig).await.is_empty();
+    rig.until("it is silent", is_silent).await;
     let after = rig.clock.now().0 - last;
     assert!((60_000..65_000).contains(&after), "{after} ms");
 

@@ -12,7 +12,7 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use zen_fabric::{
-    api::{IngestorStatus, ingestor::Followed},
+    api::{IngestorStatus, Observation, ingestor::Followed},
     embedded::faults::{Fault, On, Verb},
     engine::start::Handle,
     journal::IngestorUid,
@@ -23,10 +23,7 @@ use super::{
     link::{Link, State, UP},
     rig::{Rig, local},
 };
-use crate::common::{
-    api::{ApiExt as _, uid_of},
-    assert_contains,
-};
+use crate::common::api::{ApiExt as _, uid_of};
 
 /// Returns the spec of an Ingestor that watches `ConfigMap`s. `informer` is a merge patch for its source.
 fn following(informer: Value) -> Value {
@@ -67,8 +64,7 @@ async fn until_ready(rig: &Rig, reason: &str, text: &str) {
     rig.until_condition("github", "Ready", reason, text).await;
 }
 
-/// Creates or changes the `ConfigMap` of this name, and returns the id of the event that the Ingestor's watch must
-/// make of this change.
+/// Creates or changes a `ConfigMap`, and returns the id of the event that must be made of this change.
 async fn write(rig: &Rig, name: &str, value: usize) -> String {
     let data = json!({ "data": { "value": value.to_string() } });
     let written = rig.api::<ConfigMap>().upsert(name, data).await;
@@ -76,13 +72,21 @@ async fn write(rig: &Rig, name: &str, value: usize) -> String {
     format!("object/{}/{version}", written.uid().unwrap())
 }
 
+/// Creates `count` objects, and returns the id of each one's event by its name.
+async fn write_many(rig: &Rig, count: usize) -> BTreeMap<String, String> {
+    let mut ids = BTreeMap::new();
+    for n in 0..count {
+        let name = format!("object-{n}");
+        ids.insert(name.clone(), write(rig, &name, n).await);
+    }
+    ids
+}
+
 /// Returns the ids of all events that became Observations.
 async fn observed(rig: &Rig) -> BTreeSet<String> {
     let all = rig.observations().await;
-    let ids: BTreeSet<String> = all
-        .iter()
-        .map(|one| one.annotations()["zen.io/event-id"].clone())
-        .collect();
+    let id = |made: &Observation| made.annotations()["zen.io/event-id"].clone();
+    let ids: BTreeSet<_> = all.iter().map(id).collect();
     assert_eq!(ids.len(), all.len(), "an event became two");
     ids
 }
@@ -121,21 +125,14 @@ async fn versions_come_once_across_restarts() {
     assert_eq!((tally.requests, tally.observed), (240, 240), "none twice");
     let is_current = |it: &Followed| it.seen >= 240 && it.gaps == 0 && it.behind_since.is_none();
     until_source(&rig, is_current).await;
-    let ready = rig.condition("github", "Ready").await.unwrap();
-    assert_eq!(ready.reason, "AsExpected");
-    assert_contains(&ready.message, "configmaps in namespace team");
-    drop(engine);
+    until_ready(&rig, "AsExpected", "configmaps in namespace team").await;
     rig.close().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn existing_objects_are_emitted() {
     let mut rig = Rig::new().await;
-    let mut newest = BTreeMap::new();
-    for n in 0..40 {
-        let name = format!("object-{n}");
-        newest.insert(name.clone(), write(&rig, &name, n).await);
-    }
+    let mut newest = write_many(&rig, 40).await;
     let _running = follow(&mut rig, json!({ "initial": "Emit" })).await;
     let observed = until_observed(&rig, &newest).await;
     assert_eq!(observed.len(), 40);
@@ -155,11 +152,7 @@ async fn fails_over_to_other_gateway() {
         rig.put_spec_in(journal, &rig.ingestor).await;
     }
     until_begun(&rig).await;
-    let mut newest = BTreeMap::new();
-    for n in 0..10 {
-        let name = format!("object-{n}");
-        newest.insert(name.clone(), write(&rig, &name, n).await);
-    }
+    let mut newest = write_many(&rig, 10).await;
     until_observed(&rig, &newest).await;
     let requests = || [0, 1].map(|gateway| rig.tally(gateway).requests);
     let first = requests().iter().position(|count| *count == 10).unwrap();
@@ -177,7 +170,8 @@ async fn old_gateway_is_reported() {
     let mut rig = Rig::new().await;
     let ingestor = rig.ingestor("github", following(json!({}))).await;
     let engine = rig.idle_engine();
-    let old = Link::to(local(rig.another_journal(11) as _)).of_earlier_release();
+    let mut old = Link::to(local(rig.another_journal(11) as _));
+    old.is_old = true;
     engine.attach(old.source());
     engine.alone("core").await;
     until_begun(&rig).await;
@@ -212,11 +206,7 @@ async fn missing_kind_is_reported() {
         "group": null, "resource": "namespaces", "allNamespaces": false,
     } } });
     rig.edit("github", &informer).await;
-    rig.until("the status says what to set", async || {
-        let ready = rig.condition("github", "Ready").await.unwrap();
-        ready.message.contains("allNamespaces")
-    })
-    .await;
+    until_ready(&rig, "InvalidConfiguration", "allNamespaces").await;
     rig.close().await;
 }
 
@@ -256,12 +246,8 @@ async fn missing_right_is_reported() {
     let refused = On::verb(Verb::List).resource("configmaps");
     rig.faults().plan(usize::MAX, refused, Fault::Forbidden);
     let _running = follow(&mut rig, json!({})).await;
-    until_ready(
-        &rig,
-        "Forbidden",
-        "may not list configmaps in namespace team",
-    )
-    .await;
+    let text = "may not list configmaps in namespace team";
+    until_ready(&rig, "Forbidden", text).await;
     rig.faults().clear();
     until_begun(&rig).await;
     until_ready(&rig, "AsExpected", "").await;

@@ -32,8 +32,7 @@ async fn replaced_before_fetch() {
 
 #[tokio::test(start_paused = true)]
 async fn replaced_before_write() {
-    let mut rig = Rig::new().await;
-    let (uid, spec) = rig.accepting("github", json!({})).await;
+    let (mut rig, uid, spec) = Rig::with_ingestor(json!({})).await;
     let _engine = rig.engine().await;
     let create = observations(Verb::Create);
     rig.faults().plan(2, create, Fault::InternalError);
@@ -48,8 +47,7 @@ async fn replaced_before_write() {
 
 #[tokio::test(start_paused = true)]
 async fn replaced_while_watch_fails() {
-    let mut rig = Rig::new().await;
-    let (uid, spec) = rig.accepting("github", json!({})).await;
+    let (mut rig, uid, spec) = Rig::with_ingestor(json!({})).await;
     // The namespaces are listed, but their watch never works.
     rig.fail(namespaces(Verb::Watch), Fault::InternalError);
     let _engine = rig.engine().await;

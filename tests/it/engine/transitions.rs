@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kube::ResourceExt as _;
 use serde_json::json;
 use tokio::time::sleep;
 use zen_fabric::{
@@ -46,16 +47,12 @@ impl Alerts {
         self.bench.accept(gateway, event).await;
     }
 
-    /// Waits until all events are processed. Returns the field `ended` of the Observations in the order in which
-    /// they were made.
+    /// Waits until all events are processed. Returns the field `ended` of the Observations, the oldest first.
     async fn changes(&self) -> Vec<bool> {
-        self.bench.until_processed(0).await;
-        self.bench.until_processed(1).await;
+        self.bench.finished_in(0).await;
+        self.bench.finished_in(1).await;
         let mut all = self.bench.observations().await;
-        all.sort_by_key(|one| {
-            let version = one.metadata.resource_version.as_ref();
-            version.unwrap().parse::<u64>().unwrap()
-        });
+        all.sort_by_key(|made| made.resource_version().unwrap().parse::<u64>().unwrap());
         all.iter().map(|one| one.spec.ended.unwrap()).collect()
     }
 }
