@@ -1,5 +1,4 @@
-//! Implements [`Backlog`], by which the removal of expired Observations learns which events the journals still
-//! have.
+//! Tells the removal of expired Observations which events the journals still have.
 
 use std::num::NonZeroU32;
 
@@ -17,7 +16,7 @@ impl Backlog for Shared {
     }
 
     fn buckets(&self) -> usize {
-        self.tenures().1.len()
+        self.tenures().len()
     }
 
     fn oldest<'a>(
@@ -31,8 +30,8 @@ impl Backlog for Shared {
                 // A log whose bucket isn't claimed, or that can't be reached, may hold records of
                 // any age, so the answer is unknown.
                 let claimed = log.claimed(Bucket::of(ingestor))?;
-                let found = claimed.subscription.oldest(ingestor).await.ok()?;
-                oldest = oldest.into_iter().chain(found).min();
+                let accepted_at = claimed.subscription.oldest(ingestor).await.ok()?;
+                oldest = oldest.into_iter().chain(accepted_at).min();
             }
             Some(oldest)
         }
@@ -57,8 +56,11 @@ impl Backlog for Shared {
                 records: NonZeroU32::MIN,
                 bytes: 1,
             };
-            let found = claimed.subscription.fetch(&ingestor, after, limit).await;
-            found.is_ok_and(|found| found.records.first().is_none_or(|first| first.id != record))
+            let Ok(fetched) = claimed.subscription.fetch(&ingestor, after, limit).await else {
+                return false;
+            };
+            let next = fetched.records.first();
+            next.is_none_or(|next| next.id != record)
         }
         .boxed()
     }

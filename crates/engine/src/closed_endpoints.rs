@@ -15,24 +15,21 @@ use api::{
     ingestor::{Endpoint, State, shut_out},
 };
 
-/// Maximum number of closed endpoints, which refuse all events, that the metric names. This limits its time series.
+/// Maximum number of closed endpoints that the metric names. This limits its time series.
 const MAX_LABELLED: usize = 100;
 
 #[derive(Debug)]
 pub(super) struct ClosedEndpoints {
-    /// State of the event processing on this core. The reference is weak, since the registry of metrics may exist
-    /// for longer and must not keep the journals open.
+    /// Weak, since the registry of metrics may exist for longer and must not keep the journals open.
     shared: Weak<Shared>,
-    /// Name, help text and labels of the metric of closed endpoints, which refuse all events although senders rely
-    /// on them. Its values are computed whenever the metrics are read.
-    described: IntGaugeVec,
+    /// Has no values: they are computed whenever the metrics are read.
+    descriptor: IntGaugeVec,
 }
 
 impl ClosedEndpoints {
     pub(super) fn new(shared: &Arc<Shared>) -> prometheus::Result<Self> {
-        let described = gauge()?;
-        let shared = Arc::downgrade(shared);
-        Ok(Self { shared, described })
+        let (shared, descriptor) = (Arc::downgrade(shared), gauge()?);
+        Ok(Self { shared, descriptor })
     }
 }
 
@@ -42,18 +39,19 @@ fn gauge() -> prometheus::Result<IntGaugeVec> {
     IntGaugeVec::new(options, &["namespace", "ingestor", "reason"])
 }
 
-fn series(all: Vec<Endpoint>) -> Vec<MetricFamily> {
+fn closed_series(endpoints: Vec<Endpoint>) -> Vec<MetricFamily> {
     let Ok(gauge) = gauge() else {
         return Vec::new();
     };
     // Without a gateway all are closed. That shows in the metrics of gateways.
     let unserved = Reason::GatewayUnavailable.as_str();
-    let closed = shut_out(all).into_iter().filter_map(|one| match one.state {
+    let to_labels = |endpoint: Endpoint| match endpoint.state {
         State::Closed { reason, .. } if reason != unserved => {
-            Some([one.namespace, one.ingestor, reason])
+            Some([endpoint.namespace, endpoint.ingestor, reason])
         }
         State::Open | State::Pending | State::Closed { .. } => None,
-    });
+    };
+    let closed = shut_out(endpoints).into_iter().filter_map(to_labels);
     for labels in closed.take(MAX_LABELLED) {
         gauge.with_label_values(&labels).set(1);
     }
@@ -62,18 +60,16 @@ fn series(all: Vec<Endpoint>) -> Vec<MetricFamily> {
 
 impl Collector for ClosedEndpoints {
     fn desc(&self) -> Vec<&Desc> {
-        self.described.desc()
+        self.descriptor.desc()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
         let Some(shared) = self.shared.upgrade() else {
             return Vec::new();
         };
-        let all = shared.ingestors.all();
-        let all = all
-            .iter()
-            .filter_map(|(_, ingestor)| Endpoint::of(ingestor));
-        series(all.collect())
+        let ingestors = shared.ingestors.all().into_iter();
+        let endpoints = ingestors.filter_map(|(_, ingestor)| Endpoint::of(&ingestor));
+        closed_series(endpoints.collect())
     }
 }
 
@@ -96,7 +92,7 @@ mod tests {
             closed("a", Reason::SecretForbidden),
             closed("b", Reason::GatewayUnavailable),
         ];
-        let text = prometheus::TextEncoder::new().encode_to_string(&series(all));
+        let text = prometheus::TextEncoder::new().encode_to_string(&closed_series(all));
         let text = text.unwrap();
         let lines: Vec<_> = text.lines().filter(|line| !line.starts_with('#')).collect();
         let of_a =

@@ -27,22 +27,19 @@ use journal::{Claim, Fenced};
 
 use self::work::{BucketState, Buckets, ClaimState, Releasing};
 
-/// How long the release of a bucket waits for a journal that can't be reached. Events whose outcomes aren't stored
-/// there by then stay in the journal for the bucket's next owner.
-const RELEASE_PATIENCE: Duration = Duration::from_secs(1);
+/// How long a release waits for a journal that can't be reached. Uncommitted events stay for the next owner.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Report of the code that processes events to the `coordination` crate, which decides who owns which bucket.
+/// Report of the engine to the `coordination` crate, which decides who owns which bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// This core has released a bucket: nothing of it is in flight, and the outcomes of all finished events
-    /// are stored.
+    /// Nothing of the bucket is in flight any more, and the outcomes of all finished events are stored.
     Released {
         bucket: Bucket,
         /// Epoch that the request to release the bucket named.
         epoch: Epoch,
     },
-    /// A journal, or the status of an object, names another core as the newer owner of the bucket. Writes of this
-    /// core for the bucket are refused there.
+    /// A journal or a status names another core as the bucket's newer owner, and refuses this core's writes.
     Fenced {
         bucket: Bucket,
         /// Fencing token of the newer owner. Even if it equals this core's token, the other core counts as newer.
@@ -50,8 +47,7 @@ pub enum Notice {
         /// Name of the core that owns the bucket now.
         holder: Holder,
     },
-    /// The load of each owned bucket: its events a second, smoothed, or the number of its Ingestors if that is
-    /// higher.
+    /// The load of each owned bucket: its events a second, smoothed, and at least the number of its Ingestors.
     Load(Vec<(Bucket, u32)>),
 }
 
@@ -69,91 +65,84 @@ pub(super) enum Action {
 #[derive(Debug, Default)]
 pub(super) struct Owned {
     holder: Option<Holder>,
-    work: Buckets,
+    buckets: Buckets,
     /// Journals with an open subscription, each with that subscription's number.
-    open: BTreeMap<LogId, u64>,
-    opened: u64,
-    /// Number of times that this core has begun to work on a bucket, over all buckets.
-    begun: u64,
+    sessions: BTreeMap<LogId, u64>,
+    last_session: u64,
+    last_serial: u64,
     outbox: VecDeque<Notice>,
 }
 
-/// A period in which this core owns a bucket: its epoch and a serial number. If the core loses the
-/// bucket and gets it back with the same epoch, only the number is different.
+/// A period in which this core owns a bucket. If it loses the bucket and gets the same epoch back, `serial` differs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Tenure {
     pub(super) epoch: Epoch,
     serial: u64,
 }
 
-/// Steps of this core after a journal refused to give it a bucket's events, or to store their outcomes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct ClaimRejection {
     pub(super) actions: Vec<Action>,
     /// True if the journal has accepted another core as a newer owner of the bucket.
     pub(super) is_superseded: bool,
-    /// True if the journal refuses to give this core the bucket's events, although it knows no newer owner than
-    /// this core. The core asks again after a while.
+    /// True if the journal refuses although it knows no newer owner. The core asks again after a while.
     pub(super) is_unexplained: bool,
 }
 
 impl Owned {
-    /// Returns the name under which this core claims buckets.
     pub(super) const fn holder(&self) -> Option<&Holder> {
         self.holder.as_ref()
     }
 
-    /// Sets the name under which this core owns buckets; `None`: it may own none. In both cases, the core loses the
-    /// buckets and connections to journals that it had.
+    /// Sets the name under which this core owns buckets; `None`: it may own none. Drops all buckets and sessions.
     pub(super) fn set_holder(&mut self, holder: Option<Holder>) -> Vec<Action> {
         self.holder = holder;
         self.outbox.clear();
-        let work = std::mem::take(&mut *self.work);
-        self.open.clear();
-        work.into_iter()
-            .flat_map(|(bucket, work)| work.stop_actions(bucket))
+        self.sessions.clear();
+        let dropped = std::mem::take(&mut *self.buckets).into_iter();
+        dropped
+            .flat_map(|(bucket, state)| state.stop_actions(bucket))
             .collect()
     }
 
-    /// Begins to process the events of a bucket. If this core does that already, only the epoch
-    /// rises. Nothing happens while the core has no name as an owner (`holder`), since it may own no buckets then.
+    /// Begins to work on a bucket, or raises its epoch if this core does so already. Does nothing without a holder.
     pub(super) fn own(&mut self, bucket: Bucket, epoch: Epoch) -> Vec<Action> {
         if self.holder.is_none() {
             return Vec::new();
         }
         let mut actions = Vec::new();
-        if let Some(work) = self.work.get_mut(&bucket) {
-            if work.releasing.is_none() {
-                work.raise_epoch(epoch);
+        if let Some(state) = self.buckets.get_mut(&bucket) {
+            if state.releasing.is_none() {
+                state.raise_epoch(epoch);
                 return actions;
             }
-            // The bucket is claimed anew, so that the log names its Ingestors anew: queues that
-            // have ended begin again.
+            // The bucket is claimed anew, so that the log names its Ingestors anew and ended queues begin again.
             actions = self.drop_bucket(bucket);
         }
         self.withdraw_released(bucket);
-        self.begun += 1;
-        self.work
-            .insert(bucket, BucketState::new(epoch, self.begun));
+        self.last_serial += 1;
+        self.buckets
+            .insert(bucket, BucketState::new(epoch, self.last_serial));
         actions
     }
 
     /// Begins to release a bucket. A bucket without work is reported as released at once. If its release is under
     /// way already, this call changes nothing, and there is only one report.
     pub(super) fn release(&mut self, bucket: Bucket, epoch: Epoch, now: Instant) -> Vec<Action> {
-        let Some(work) = self.work.get_mut(&bucket) else {
+        let Some(state) = self.buckets.get_mut(&bucket) else {
             self.withdraw_released(bucket);
             self.outbox.push_back(Notice::Released { bucket, epoch });
             return Vec::new();
         };
-        if work.releasing.is_some() {
+        if state.releasing.is_some() {
             return Vec::new();
         }
-        work.releasing = Some(Releasing { epoch, since: now });
-        let worked_on = work.claims.iter().filter(|(_, it)| it.is_worked_on());
-        let mut actions: Vec<Action> = worked_on
-            .map(|(log, _)| Action::Drain(*log, bucket))
-            .collect();
+        state.releasing = Some(Releasing {
+            epoch,
+            started_at: now,
+        });
+        let active = state.claims.iter().filter(|(_, claim)| claim.is_active());
+        let mut actions: Vec<_> = active.map(|(log, _)| Action::Drain(*log, bucket)).collect();
         actions.extend(self.finish_release_if_idle(bucket));
         actions
     }
@@ -161,12 +150,10 @@ impl Owned {
     /// Abandons a bucket without waiting for writes under way.
     pub(super) fn drop_bucket(&mut self, bucket: Bucket) -> Vec<Action> {
         self.withdraw_released(bucket);
-        let work = self.work.remove(&bucket);
-        work.map(|work| work.stop_actions(bucket).collect())
-            .unwrap_or_default()
+        let dropped = self.buckets.remove(&bucket);
+        dropped.map_or_else(Vec::new, |state| state.stop_actions(bucket).collect())
     }
 
-    /// Withdraws the report that this bucket is released, if it wasn't sent yet.
     fn withdraw_released(&mut self, withdrawn: Bucket) {
         self.outbox.retain(
             |notice| !matches!(notice, Notice::Released { bucket, .. } if *bucket == withdrawn),
@@ -177,24 +164,22 @@ impl Owned {
 
     /// Records that a subscription to a journal is open, and returns its number.
     pub(super) fn open_session(&mut self, log: LogId) -> u64 {
-        self.opened += 1;
-        self.open.insert(log, self.opened);
-        self.opened
+        self.last_session += 1;
+        self.sessions.insert(log, self.last_session);
+        self.last_session
     }
 
     /// Records that a subscription to a journal is over. Does nothing if the journal has a newer one.
     pub(super) fn close_session(&mut self, log: LogId, session: u64) -> Vec<Action> {
-        if self.open.get(&log) != Some(&session) {
+        if self.sessions.get(&log) != Some(&session) {
             return Vec::new();
         }
-        self.open.remove(&log);
+        self.sessions.remove(&log);
         let mut actions = Vec::new();
-        let buckets: Vec<Bucket> = self.work.keys().copied().collect();
+        let buckets: Vec<Bucket> = self.buckets.keys().copied().collect();
         for bucket in buckets {
-            let Some(work) = self.work.get_mut(&bucket) else {
-                continue;
-            };
-            if work.claims.remove(&log).is_some() {
+            let state = self.buckets.get_mut(&bucket);
+            if state.is_some_and(|state| state.claims.remove(&log).is_some()) {
                 actions.push(Action::Stop(log, bucket));
                 actions.extend(self.finish_release_if_idle(bucket));
             }
@@ -202,24 +187,22 @@ impl Owned {
         actions
     }
 
-    /// Returns the buckets whose events this core must still ask the journal for. The caller asks for all of them
-    /// in one call, and passes the answer to [`Owned::on_claims_answered`] before it calls this again.
+    /// Returns the claims that are still to be sent to a journal. The caller sends them in one call, and passes the
+    /// answer to [`Owned::on_claims_answered`] before it calls this again.
     pub(super) fn take_pending_claims(&mut self, log: LogId, session: u64) -> Vec<Claim> {
-        if self.open.get(&log) != Some(&session) {
+        if self.sessions.get(&log) != Some(&session) {
             return Vec::new();
         }
         let mut claims = Vec::new();
-        let working = self.work.iter_mut();
-        for (bucket, work) in working.filter(|(_, work)| work.releasing.is_none()) {
-            let epoch = work.epoch;
-            let before = match work.claims.get(&log) {
+        let owned = self.buckets.iter_mut();
+        for (bucket, state) in owned.filter(|(_, state)| state.releasing.is_none()) {
+            let epoch = state.epoch;
+            let previous = match state.claims.get(&log) {
                 None => None,
-                Some(ClaimState::At(at)) if *at < epoch => Some(*at),
-                Some(ClaimState::At(_) | ClaimState::Asked { .. } | ClaimState::Refused) => {
-                    continue;
-                }
+                Some(ClaimState::Accepted(accepted)) if *accepted < epoch => Some(*accepted),
+                Some(_) => continue,
             };
-            work.claims.insert(log, ClaimState::Asked { epoch, before });
+            state.set_claim(log, Some(ClaimState::Pending { epoch, previous }));
             claims.push(Claim {
                 bucket: *bucket,
                 epoch: Some(epoch),
@@ -228,8 +211,8 @@ impl Owned {
         claims
     }
 
-    /// Processes a journal's answer after this core has asked for the events of buckets (`claims`). `refused` has
-    /// the buckets that it didn't get. `None`: the call failed, but the journal may have carried it out.
+    /// Processes a journal's answer to `claims`, of which it has `refused` some. `None`: the call failed, but the
+    /// journal may have carried it out.
     pub(super) fn on_claims_answered(
         &mut self,
         log: LogId,
@@ -237,14 +220,11 @@ impl Owned {
         claims: &[Claim],
         refused: Option<&[Fenced]>,
     ) -> Vec<Action> {
-        if self.open.get(&log) != Some(&session) {
+        if self.sessions.get(&log) != Some(&session) {
             return Vec::new();
         }
-        let refusals: BTreeMap<Bucket, &Fenced> = refused
-            .unwrap_or_default()
-            .iter()
-            .map(|fenced| (fenced.bucket, fenced))
-            .collect();
+        let refusals = refused.into_iter().flatten();
+        let refusals: BTreeMap<_, _> = refusals.map(|fenced| (fenced.bucket, fenced)).collect();
         let mut actions = Vec::new();
         for claim in claims {
             let bucket = claim.bucket;
@@ -253,13 +233,10 @@ impl Owned {
                 actions.extend(self.finish_release_if_idle(bucket));
                 continue;
             };
-            if let Some(before) = self.pending_claim(log, claim)
-                && let Some(work) = self.work.get_mut(&bucket)
+            if let Some(previous) = self.pending_claim(log, claim)
+                && let Some(state) = self.buckets.get_mut(&bucket)
             {
-                match before {
-                    Some(before) => drop(work.claims.insert(log, ClaimState::At(before))),
-                    None => drop(work.claims.remove(&log)),
-                }
+                state.set_claim(log, previous.map(ClaimState::Accepted));
                 actions.extend(self.on_fenced(log, fenced).actions);
             }
         }
@@ -273,55 +250,54 @@ impl Owned {
         reason = "not asked; asked for the first time; to rise"
     )]
     fn pending_claim(&self, log: LogId, claim: &Claim) -> Option<Option<Epoch>> {
-        match self.work.get(&claim.bucket)?.claims.get(&log)? {
-            ClaimState::Asked { epoch, before } if Some(*epoch) == claim.epoch => Some(*before),
-            ClaimState::Asked { .. } | ClaimState::At(_) | ClaimState::Refused => None,
+        match self.buckets.get(&claim.bucket)?.claims.get(&log)? {
+            ClaimState::Pending { epoch, previous } if Some(*epoch) == claim.epoch => {
+                Some(*previous)
+            }
+            ClaimState::Pending { .. } | ClaimState::Accepted(_) | ClaimState::Refused => None,
         }
     }
 
-    fn on_claim_not_refused(&mut self, log: LogId, claim: &Claim, done: bool) -> Option<Action> {
+    /// Records a claim that the journal has `granted`, or else whose call failed. Returns the step that follows.
+    fn on_claim_not_refused(&mut self, log: LogId, claim: &Claim, granted: bool) -> Option<Action> {
         let bucket = claim.bucket;
-        let Some(before) = self.pending_claim(log, claim) else {
+        let Some(previous) = self.pending_claim(log, claim) else {
             // The bucket was dropped meanwhile. If it is owned again by now, it is claimed again.
             return Some(Action::Stop(log, bucket));
         };
-        let work = self.work.get_mut(&bucket)?;
-        let at = if done { claim.epoch } else { before };
-        let wanted = work.releasing.is_none() || before.is_some();
-        let Some(at) = at.filter(|_| wanted) else {
-            work.claims.remove(&log);
+        let state = self.buckets.get_mut(&bucket)?;
+        let epoch = if granted { claim.epoch } else { previous };
+        let is_wanted = state.releasing.is_none() || previous.is_some();
+        let Some(epoch) = epoch.filter(|_| is_wanted) else {
+            state.claims.remove(&log);
             return Some(Action::Stop(log, bucket));
         };
-        work.claims.insert(log, ClaimState::At(at));
-        before.is_none().then_some(Action::Begin(log, bucket))
+        state.claims.insert(log, ClaimState::Accepted(epoch));
+        previous.is_none().then_some(Action::Begin(log, bucket))
     }
 
-    /// Processes a journal's refusal of a claim or a commit. `fenced` names the owner that the journal has accepted
-    /// for the bucket.
+    /// Processes a journal's refusal of a claim or a commit. `fenced` names the owner that it has accepted instead.
     pub(super) fn on_fenced(&mut self, log: LogId, fenced: &Fenced) -> ClaimRejection {
         let bucket = fenced.bucket;
         let is_superseded = self.note_stored_owner(bucket, fenced.epoch, &fenced.holder);
-        let Some(work) = self.work.get_mut(&bucket) else {
+        let Some(state) = self.buckets.get_mut(&bucket) else {
             return ClaimRejection::default();
         };
-        let at = work.claims.get(&log).copied();
-        let worked_on = at.is_some_and(ClaimState::is_worked_on);
-        let next = match at {
-            _ if is_superseded && work.releasing.is_none() => Some(ClaimState::Refused),
+        let claim = state.claims.get(&log).copied();
+        let was_active = claim.is_some_and(ClaimState::is_active);
+        let next_claim = match claim {
+            _ if is_superseded && state.releasing.is_none() => Some(ClaimState::Refused),
             // The refusal is older than the first claim of the bucket, which is still under way and
             // is waited for. A claim that raises the epoch is not: the work under the epoch before
             // is stopped below, and that release reaches the log after the claim and undoes it, so
             // the claim is made again.
-            Some(ClaimState::Asked { before: None, .. }) if work.releasing.is_none() => at,
+            Some(ClaimState::Pending { previous: None, .. }) if state.releasing.is_none() => claim,
             // The log doesn't serve the bucket, whatever the reason; it is claimed again.
-            Some(ClaimState::At(_) | ClaimState::Refused | ClaimState::Asked { .. }) | None => None,
+            Some(_) | None => None,
         };
-        match next {
-            Some(next) => drop(work.claims.insert(log, next)),
-            None => drop(work.claims.remove(&log)),
-        }
+        state.set_claim(log, next_claim);
         let mut actions = Vec::new();
-        if worked_on {
+        if was_active {
             actions.push(Action::Stop(log, bucket));
         }
         actions.extend(self.finish_release_if_idle(bucket));
@@ -329,13 +305,12 @@ impl Owned {
             actions,
             is_superseded,
             is_unexplained: !is_superseded
-                && next.is_none()
-                && matches!(at, Some(ClaimState::At(_))),
+                && next_claim.is_none()
+                && matches!(claim, Some(ClaimState::Accepted(_))),
         }
     }
 
-    /// Compares this core with the owner of a bucket that a journal or a status names. Returns whether that owner
-    /// is newer than this core. If so, it is reported to the `coordination` crate, but only once.
+    /// Returns whether the owner that a journal or a status names supersedes this core. If so, reports it once.
     pub(super) fn note_stored_owner(
         &mut self,
         bucket: Bucket,
@@ -345,9 +320,8 @@ impl Owned {
         if !self.is_superseded_by(bucket, epoch, holder) {
             return false;
         }
-        if let Some(work) = self.work.get_mut(&bucket)
-            && work.should_report_rival(epoch, holder)
-        {
+        let state = self.buckets.get_mut(&bucket);
+        if state.is_some_and(|state| state.should_report_rival(epoch, holder)) {
             let holder = holder.clone();
             self.outbox.push_back(Notice::Fenced {
                 bucket,
@@ -358,12 +332,11 @@ impl Owned {
         true
     }
 
-    /// Returns whether an owner of a bucket supersedes this core: with a higher epoch, or with the same one and
-    /// another name.
+    /// Returns whether an owner of a bucket has a higher epoch than this core, or the same one and another name.
     fn is_superseded_by(&self, bucket: Bucket, epoch: Epoch, holder: &Holder) -> bool {
-        self.work.get(&bucket).is_some_and(|work| {
-            let other = self.holder.as_ref() != Some(holder);
-            epoch > work.epoch || (epoch == work.epoch && other)
+        self.buckets.get(&bucket).is_some_and(|state| {
+            let is_other_core = self.holder.as_ref() != Some(holder);
+            epoch > state.epoch || (epoch == state.epoch && is_other_core)
         })
     }
 
@@ -371,10 +344,10 @@ impl Owned {
 
     /// Records that this core has stopped processing the bucket's events from this journal.
     pub(super) fn on_queues_ended(&mut self, log: LogId, bucket: Bucket) -> Vec<Action> {
-        let Some(work) = self.work.get_mut(&bucket) else {
+        let Some(state) = self.buckets.get_mut(&bucket) else {
             return Vec::new();
         };
-        if work.releasing.is_none() || work.claims.remove(&log).is_none() {
+        if state.releasing.is_none() || state.claims.remove(&log).is_none() {
             return Vec::new();
         }
         let mut actions = vec![Action::Stop(log, bucket)];
@@ -382,30 +355,29 @@ impl Owned {
         actions
     }
 
-    /// Returns whether this core is releasing any bucket.
     pub(super) fn is_releasing(&self) -> bool {
-        self.work.values().any(|work| work.releasing.is_some())
+        self.buckets.values().any(|state| state.releasing.is_some())
     }
 
-    /// Releases buckets that have waited for [`RELEASE_PATIENCE`] until unreachable journals store what became of events.
-    /// Returns the steps to take, and for each such journal how many buckets no longer wait for it.
+    /// Ends the wait for unreachable journals in releases that are older than [`RELEASE_TIMEOUT`]. Returns the steps to
+    /// take, and for each such journal how many buckets no longer wait for it.
     pub(super) fn expire_releases(
         &mut self,
         now: Instant,
-        unreachable: impl Fn(LogId) -> bool,
+        is_unreachable: impl Fn(LogId) -> bool,
     ) -> (Vec<Action>, BTreeMap<LogId, usize>) {
         let (mut actions, mut given_up) = (Vec::new(), BTreeMap::new());
-        let late: Vec<(LogId, Bucket)> = self
-            .work
+        let is_overdue = |releasing: Releasing| {
+            now.saturating_duration_since(releasing.started_at) >= RELEASE_TIMEOUT
+        };
+        let overdue: Vec<(LogId, Bucket)> = self
+            .buckets
             .iter()
-            .filter(|(_, work)| {
-                let since = work.releasing.map(|releasing| releasing.since);
-                since.is_some_and(|since| now.saturating_duration_since(since) >= RELEASE_PATIENCE)
-            })
-            .flat_map(|(bucket, work)| work.claims.keys().map(|log| (*log, *bucket)))
-            .filter(|(log, _)| unreachable(*log))
+            .filter(|(_, state)| state.releasing.is_some_and(is_overdue))
+            .flat_map(|(bucket, state)| state.claims.keys().map(|log| (*log, *bucket)))
+            .filter(|(log, _)| is_unreachable(*log))
             .collect();
-        for (log, bucket) in late {
+        for (log, bucket) in overdue {
             *given_up.entry(log).or_default() += 1;
             actions.extend(self.on_queues_ended(log, bucket));
         }
@@ -414,11 +386,11 @@ impl Owned {
 
     /// Reports that this core has released the bucket, if it processes none of the bucket's events any more.
     fn finish_release_if_idle(&mut self, bucket: Bucket) -> Vec<Action> {
-        let Some(work) = self.work.get(&bucket) else {
+        let Some(state) = self.buckets.get(&bucket) else {
             return Vec::new();
         };
-        let busy = work.claims.values().any(|it| it.is_worked_on());
-        let Some(releasing) = work.releasing.filter(|_| !busy) else {
+        let is_active = state.claims.values().any(|claim| claim.is_active());
+        let Some(releasing) = state.releasing.filter(|_| !is_active) else {
             return Vec::new();
         };
         let actions = self.drop_bucket(bucket);
@@ -431,13 +403,12 @@ impl Owned {
 
     /// Returns the epoch for writes of the bucket's Ingestors; `None`: no write may begin.
     pub(super) fn epoch(&self, bucket: Bucket) -> Option<Epoch> {
-        self.work.get(&bucket).and_then(BucketState::write_epoch)
+        self.buckets.get(&bucket).and_then(BucketState::write_epoch)
     }
 
-    /// Returns the current period of ownership of each bucket for which writes may begin. The map is reused until a
-    /// bucket may have changed.
+    /// Returns the tenure of each bucket for which writes may begin. The map is reused until a bucket may have changed.
     pub(super) fn tenures(&mut self) -> Arc<BTreeMap<Bucket, Tenure>> {
-        self.work.tenures()
+        self.buckets.tenures()
     }
 
     /// Queues a report of the owned buckets' loads. It replaces an earlier one that wasn't sent yet.
@@ -447,7 +418,6 @@ impl Owned {
         self.outbox.push_back(Notice::Load(loads));
     }
 
-    /// Takes the next report to the `coordination` crate from the queue, such as that a bucket was released.
     pub(super) fn pop_notice(&mut self) -> Option<Notice> {
         self.outbox.pop_front()
     }

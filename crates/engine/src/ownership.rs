@@ -1,21 +1,21 @@
-//! Carries out the steps that [`owned`](super::owned) returns, such as to start or stop the work on a bucket
-//! (shard).
+//! Carries out the steps that [`owned`](super::owned) returns, such as to start or stop the work on a bucket.
 //!
 //! One lock orders all calls about buckets. It is never held across an await, and the work on a
 //! single record doesn't need it.
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     time::Duration,
 };
 
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use api::ingestor::{Missing, missing};
 use base::{Bucket, Epoch, Holder, LogId};
-use journal::{Claim, Fenced, SubscriptionError};
+use journal::{Claim, Fenced, Subscription, SubscriptionError};
 
 use super::{
     log::{ClaimedBucket, Log, Session},
@@ -33,7 +33,7 @@ impl Shared {
     fn update_owned(&self, change: impl FnOnce(&mut Owned) -> Vec<Action>) {
         self.with_owned(|owned| {
             let actions = change(owned);
-            self.carry_out(owned, actions);
+            self.execute(owned, actions);
         });
     }
 
@@ -42,23 +42,23 @@ impl Shared {
         let mut owned = self.owned.lock();
         let result = change(&mut owned);
         if owned.has_notice() {
-            self.notices.notify_one();
+            self.notice_queued.notify_one();
         }
         result
     }
 
-    fn carry_out(&self, owned: &mut Owned, actions: Vec<Action>) {
+    fn execute(&self, owned: &mut Owned, actions: Vec<Action>) {
         let mut actions = VecDeque::from(actions);
-        let mut let_go: BTreeMap<LogId, Vec<Bucket>> = BTreeMap::new();
-        while let Some(act) = actions.pop_front() {
+        let mut released: BTreeMap<LogId, Vec<Bucket>> = BTreeMap::new();
+        while let Some(action) = actions.pop_front() {
             let (Action::Begin(id, bucket) | Action::Drain(id, bucket) | Action::Stop(id, bucket)) =
-                act;
+                action;
             let Some(log) = self.logs.get(id) else {
                 // The log is detached, and its queues have ended with it.
                 actions.extend(owned.on_queues_ended(id, bucket));
                 continue;
             };
-            match act {
+            match action {
                 Action::Begin(..) => {
                     if let Some(session) = log.session() {
                         let claimed = ClaimedBucket::new(&log, bucket, &session, &self.draining);
@@ -78,20 +78,20 @@ impl Shared {
                     if let Some(claimed) = log.remove_claimed(bucket) {
                         claimed.stop.cancel();
                     }
-                    let_go.entry(id).or_default().push(bucket);
+                    released.entry(id).or_default().push(bucket);
                 }
             }
         }
-        for (log, buckets) in let_go {
+        for (log, buckets) in released {
             if let Some(session) = self.logs.get(log).and_then(|log| log.session()) {
                 session.subscription.release(&buckets);
             }
         }
     }
 
-    fn wake_logs(&self) {
+    pub(super) fn wake_logs(&self) {
         for log in self.logs.all() {
-            log.wake.notify_one();
+            log.claims_changed.notify_one();
         }
     }
 
@@ -101,31 +101,14 @@ impl Shared {
         self.update_owned(|owned| owned.set_holder(holder));
         for log in self.logs.all() {
             if let Some(session) = log.session() {
-                session.over.cancel();
+                session.closed.cancel();
             }
         }
         self.wake_logs();
     }
 
-    pub(super) fn own(&self, buckets: &[(Bucket, Epoch)]) {
-        self.update_each(buckets, |owned, (bucket, epoch)| owned.own(bucket, epoch));
-        self.wake_logs();
-    }
-
-    pub(super) fn release(&self, buckets: &[(Bucket, Epoch)]) {
-        let now = self.clock.instant();
-        self.update_each(buckets, |owned, (bucket, epoch)| {
-            owned.release(bucket, epoch, now)
-        });
-        self.releasing.notify_one();
-    }
-
-    pub(super) fn drop_buckets(&self, buckets: &[Bucket]) {
-        self.update_each(buckets, Owned::drop_bucket);
-    }
-
     /// Changes the state of each bucket, and then carries out the steps for all of them.
-    fn update_each<T: Copy>(
+    pub(super) fn update_each<T: Copy>(
         &self,
         buckets: &[T],
         mut change: impl FnMut(&mut Owned, T) -> Vec<Action>,
@@ -143,19 +126,23 @@ impl Shared {
         self.owned.lock().holder().cloned()
     }
 
-    /// Records that this core has subscribed to a journal's events. Returns `None` if the subscription must not be
-    /// used: the journal is gone, or the core has lost the name `holder`, under which it owned buckets.
+    /// Records a subscription that was opened as `holder`. Returns `None` if it must not be used: the journal is
+    /// detached, or the core has another name by now.
     pub(super) fn open_session(
         &self,
         log: &Log,
         holder: &Holder,
-        open: impl FnOnce(u64) -> Session,
+        subscription: Arc<dyn Subscription>,
     ) -> Option<Session> {
         let mut owned = self.owned.lock();
-        if owned.holder() != Some(holder) || log.gone.is_cancelled() {
+        if owned.holder() != Some(holder) || log.detached.is_cancelled() {
             return None;
         }
-        let session = open(owned.open_session(log.id));
+        let session = Session {
+            number: owned.open_session(log.id),
+            subscription,
+            closed: CancellationToken::new(),
+        };
         log.set_session(Some(session.clone()));
         Some(session)
     }
@@ -165,7 +152,7 @@ impl Shared {
         let session = {
             // The lock is held, so that no subscription of the log is opened from here on.
             let _owned = self.owned.lock();
-            log.gone.cancel();
+            log.detached.cancel();
             log.session()
         };
         if let Some(session) = session {
@@ -174,16 +161,10 @@ impl Shared {
     }
 
     pub(super) fn close_session(&self, log: &Log, session: &Session) {
-        session.over.cancel();
+        session.closed.cancel();
         self.update_owned(|owned| owned.close_session(log.id, session.number));
         log.set_session(None);
         log.stop_all_buckets();
-    }
-
-    pub(super) fn take_pending_claims(&self, log: &Log, session: &Session) -> Vec<Claim> {
-        self.owned
-            .lock()
-            .take_pending_claims(log.id, session.number)
     }
 
     pub(super) fn on_claims_answered(
@@ -210,7 +191,7 @@ impl Shared {
         self.metrics.fenced.inc();
         let (is_superseded, is_unexplained) = self.with_owned(|owned| {
             let rejection = owned.on_fenced(log.id, fenced);
-            self.carry_out(owned, rejection.actions);
+            self.execute(owned, rejection.actions);
             (rejection.is_superseded, rejection.is_unexplained)
         });
         if is_superseded {
@@ -219,13 +200,7 @@ impl Shared {
         if is_unexplained {
             log.delay_next_claim();
         }
-        log.wake.notify_one();
-    }
-
-    /// Returns whether the owner that an Ingestor's status names is newer than this core's ownership of the bucket,
-    /// by its epoch. If so, that owner is reported to the `coordination` crate, but only once.
-    pub(super) fn note_stored_owner(&self, bucket: Bucket, epoch: Epoch, holder: &Holder) -> bool {
-        self.with_owned(|owned| owned.note_stored_owner(bucket, epoch, holder))
+        log.claims_changed.notify_one();
     }
 
     /// Records that this core's work on a bucket in one journal has ended, so that the bucket can be released.
@@ -233,8 +208,8 @@ impl Shared {
         let (log, bucket) = (claimed.log.id, claimed.bucket);
         self.update_owned(|owned| {
             let current = claimed.log.claimed(bucket);
-            let same = current.is_some_and(|current| Arc::ptr_eq(&current, claimed));
-            if same && claimed.is_idle() {
+            let is_current = current.is_some_and(|current| Arc::ptr_eq(&current, claimed));
+            if is_current && claimed.is_idle() {
                 owned.on_queues_ended(log, bucket)
             } else {
                 Vec::new()
@@ -242,18 +217,17 @@ impl Shared {
         });
     }
 
-    /// Releases buckets that have waited long enough for journals that don't answer. Returns whether any bucket is
-    /// still being released.
+    /// Ends releases that have waited long enough for silent journals. Returns whether any release is still under way.
     pub(super) fn expire_releases(&self) -> bool {
         let now = self.clock.instant();
-        let silent = |log: &Log| log.silent_for(now) >= UNRESPONSIVE_AFTER;
-        let unreachable = |log| {
+        let is_silent = |log: &Log| log.silent_for(now) >= UNRESPONSIVE_AFTER;
+        let is_unreachable = |log| {
             let log = self.logs.get(log);
-            log.is_none_or(|log| log.is_unreachable() || silent(&log))
+            log.is_none_or(|log| log.is_unreachable() || is_silent(&log))
         };
         let given_up = self.with_owned(|owned| {
-            let (actions, given_up) = owned.expire_releases(now, unreachable);
-            self.carry_out(owned, actions);
+            let (actions, given_up) = owned.expire_releases(now, is_unreachable);
+            self.execute(owned, actions);
             given_up
         });
         for (log, buckets) in given_up {
@@ -283,7 +257,12 @@ impl Shared {
                 Some(self.retry_delay())
             }
             SubscriptionError::Closing => {
-                self.on_log_closed(log);
+                // A journal in this process closes only when the process ends. A gateway's is subscribed to again.
+                if log.queues.is_local() {
+                    self.stop.cancel();
+                } else if let Some(session) = log.session() {
+                    session.closed.cancel();
+                }
                 None
             }
             SubscriptionError::Fenced(fenced) => {
@@ -298,16 +277,6 @@ impl Shared {
         Duration::from_secs(1).mul_f64(0.5 + self.jitter() / 2.0)
     }
 
-    /// Handles the end of the connection to a journal. For a journal in this process, it means that the process
-    /// ends, so this core stops. A gateway's journal is connected again, or given up if the gateway is gone.
-    pub(super) fn on_log_closed(&self, log: &Log) {
-        if log.queues.is_local() {
-            self.stop.cancel();
-        } else if let Some(session) = log.session() {
-            session.over.cancel();
-        }
-    }
-
     // === what is known ===
 
     /// Returns the epoch for writes of the bucket's Ingestors; `None`: no write may begin.
@@ -315,10 +284,9 @@ impl Shared {
         self.owned.lock().epoch(bucket)
     }
 
-    /// Returns the name of this core, and the buckets for which it may write.
-    pub(super) fn tenures(&self) -> (Option<Holder>, Arc<BTreeMap<Bucket, Tenure>>) {
-        let mut owned = self.owned.lock();
-        (owned.holder().cloned(), owned.tenures())
+    /// Returns the buckets for which this core may write.
+    pub(super) fn tenures(&self) -> Arc<BTreeMap<Bucket, Tenure>> {
+        self.owned.lock().tenures()
     }
 
     /// Waits until the first list of Ingestors is complete. Returns false if this core stops before that.
@@ -333,30 +301,22 @@ impl Shared {
         true
     }
 
-    /// Returns the gateways that can't be reached although they have unfinished events, as the Ingestors' statuses
-    /// say.
+    /// Returns the gateways that can't be reached although they have unfinished events, according to the statuses.
     pub(super) fn missing_gateways(&self) -> Vec<Missing> {
-        let all = self.ingestors.all();
-        missing(all.iter().filter_map(|(_, one)| one.status.as_ref()))
-    }
-
-    /// Counts finished events of a bucket, from which its load is measured.
-    pub(super) fn count_finished(&self, bucket: Bucket, events: usize) {
-        if let Some(count) = self.ended.get(usize::from(bucket.0)) {
-            let events = u64::try_from(events).unwrap_or(u64::MAX);
-            count.fetch_add(events, Ordering::Relaxed);
-        }
+        let ingestors = self.ingestors.all();
+        let statuses = ingestors.iter().map(|(_, ingestor)| &ingestor.status);
+        missing(statuses.flatten())
     }
 }
 
 /// Sends reports to the `coordination` crate, such as that a bucket was released. Several go in one message, but
 /// only once the channel has room: until then, a report that has become wrong can still be withdrawn.
-pub(super) async fn forward_notices(shared: Arc<Shared>, to: mpsc::Sender<Vec<Notice>>) {
-    while let Ok(room) = to.reserve().await {
+pub(super) async fn forward_notices(shared: Arc<Shared>, sender: mpsc::Sender<Vec<Notice>>) {
+    while let Ok(permit) = sender.reserve().await {
         while !shared.owned.lock().has_notice() {
-            shared.notices.notified().await;
+            shared.notice_queued.notified().await;
         }
         let mut owned = shared.owned.lock();
-        room.send(std::iter::from_fn(|| owned.pop_notice()).collect());
+        permit.send(std::iter::from_fn(|| owned.pop_notice()).collect());
     }
 }

@@ -17,10 +17,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::warn;
 
-use super::{
-    shared::Shared,
-    writer::{Scope, Trouble},
-};
+use super::{shared::Shared, writer::Trouble};
 use ops::{admin::fleet::StoredObservations, kube::failure::Verb};
 use pacing::{hold::HoldReason, storage::StorageLimit};
 
@@ -34,7 +31,7 @@ const REPORT_EVERY: Duration = Duration::from_secs(2);
 pub(super) struct Storage {
     limit: Mutex<StorageLimit>,
     /// Wakes the task that counts, since a namespace is new to it.
-    wanted: Notify,
+    count_wanted: Notify,
     /// True if the API server has answered the last request for a count.
     is_counted: AtomicBool,
 }
@@ -43,7 +40,7 @@ impl Storage {
     pub(super) fn new(max: u64) -> Self {
         Self {
             limit: Mutex::new(StorageLimit::new(max)),
-            wanted: Notify::new(),
+            count_wanted: Notify::new(),
             is_counted: AtomicBool::new(false),
         }
     }
@@ -64,23 +61,18 @@ impl Storage {
     pub(super) fn hold_for(&self, namespace: &str) -> Option<Trouble> {
         let mut limit = self.limit.lock();
         if limit.is_unknown(namespace) {
-            self.wanted.notify_one();
+            self.count_wanted.notify_one();
         }
-        limit.holds_back(namespace).then(|| Trouble {
-            reason: HoldReason::StorageLimit,
-            message: format!(
+        limit.holds_back(namespace).then(|| { let message = format!(
                 "the cluster has reached its limit of {} Observations, and namespace {namespace} has more than its share. Its events wait in the journal. Set output.observation.ttlSecondsAfterCreation, delete old ones with `zen-fabric clean`, or raise the limit (--max-observations, in the chart observations.max)",
-                limit.max(),
-            ),
-            scope: Scope::Ingestor,
-            retry_after: None,
-        })
+                limit.max());
+Trouble::for_ingestor(HoldReason::StorageLimit, message) })
     }
 }
 
 /// Tells the gateways the number for their page: they may read no Observation. Only the owner of the first bucket does
 /// so, since the cores' numbers differ between two counts.
-pub(super) async fn report(shared: Arc<Shared>) -> ! {
+pub(super) async fn report_to_gateways(shared: Arc<Shared>) -> ! {
     loop {
         tokio::time::sleep(REPORT_EVERY).await;
         if shared.epoch(Bucket(0)).is_some() {
@@ -100,8 +92,8 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let storage = &shared.storage;
     let mut is_logged = false;
     loop {
-        let due = storage.limit.lock().due_for_count(shared.clock.instant());
-        for namespace in due {
+        let namespaces = storage.limit.lock().due_for_count(shared.clock.instant());
+        for namespace in namespaces {
             let counting = shared.writer.observations().count(namespace.as_deref());
             let counted = shared.writer.call(Verb::List, counting).await;
             storage.is_counted.store(counted.is_ok(), Ordering::Relaxed);
@@ -122,7 +114,7 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
         }
         shared.metrics.observations(storage.observations());
         tokio::select! {
-            () = storage.wanted.notified() => {}
+            () = storage.count_wanted.notified() => {}
             () = tokio::time::sleep(CHECK_EVERY) => {}
         }
     }

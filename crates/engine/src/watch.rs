@@ -24,23 +24,22 @@ use ops::{
 
 use super::shared::Shared;
 
-/// Keeps the cache of Ingestors, [`Shared::ingestors`], up to date. The process can report that it is ready once
-/// the first list is complete.
+/// Keeps [`Shared::ingestors`] up to date, and opens the readiness `gate` once the first list is complete.
 pub(super) async fn sync_ingestors(shared: Arc<Shared>, client: Client, gate: Gate) {
     gate.shut("waiting for the list of Ingestors");
     let api: Api<DeserializeGuard<Ingestor>> = Api::all(client);
-    let strip = |object: &mut DeserializeGuard<Ingestor>| object.managed_fields_mut().clear();
-    let stream = watcher(api, client::watching()).modify(strip);
+    let stream = watcher(api, client::watching());
+    let stream = stream.modify(|object| object.managed_fields_mut().clear());
     let mut stream = std::pin::pin!(stream.backoff(Waits::default()));
     let mut trouble = Trouble::default();
     while let Some(event) = stream.next().await {
         match event {
             Ok(event) => {
-                let first = !shared.ingestors.is_complete();
+                let was_incomplete = !shared.ingestors.is_complete();
                 for uid in shared.ingestors.apply(event) {
                     forget_ingestor(&shared, &uid);
                 }
-                if first && shared.ingestors.is_complete() {
+                if was_incomplete && shared.ingestors.is_complete() {
                     gate.open();
                 }
             }
@@ -75,15 +74,13 @@ pub(super) async fn sync_namespaces(shared: Arc<Shared>, client: Client) {
             }
         };
         shared.namespaces.forget();
-        let more = trouble.interrupted("namespaces", &error, shared.clock.instant());
-        let wait = waits.next().unwrap_or_default() + more;
+        let extra_wait = trouble.interrupted("namespaces", &error, shared.clock.instant());
+        let wait = waits.next().unwrap_or_default() + extra_wait;
         tokio::time::sleep(wait).await;
     }
 }
 
-/// Removes what this core remembers of a deleted Ingestor. If its last events are still being processed, that
-/// happens after them. The gateway removes the Ingestor from its journal, but stored events keep the settings under
-/// which they were accepted.
+/// Removes the account of a deleted Ingestor. If its last events are still being processed, their queue does that.
 fn forget_ingestor(shared: &Shared, uid: &IngestorUid) {
     info!(ingestor = %uid, "ingestor is gone; its backlog is finished");
     if !shared.slots.is_running(uid) {

@@ -5,27 +5,24 @@
 //! wait is over, of a name that failed least; what succeeds sets it free.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
 
 use base::with_names;
 
-/// Wait after the first failed write of an Observation. It doubles with each further failure, up to
-/// [`HoldReason::longest_wait`].
+/// Wait after the first failed write. It doubles with each further one, up to [`HoldReason::longest_wait`].
 const FIRST_WAIT: Duration = Duration::from_millis(100);
 
 /// Number of Observation names whose writes fail, with no success in between, after which all writes of the
 /// Ingestor wait: one is bad luck, two may be a coincidence.
-const SEVERAL: usize = 3;
+const NAMES_TO_HOLD_ALL: usize = 3;
 
-/// Longest wait that the API server may ask for. Longer ones are cut, so that a mistaken header can't stop an
-/// Ingestor for a day.
-const LONGEST_ASKED: Duration = Duration::from_mins(2);
+/// Longest wait that the API server may ask for, so that a mistaken header can't stop an Ingestor for a day.
+const MAX_RETRY_AFTER: Duration = Duration::from_mins(2);
 
-/// Maximum number of an Ingestor's Observations that may wait after failed writes while its others are still
-/// written. If more of them fail, all writes of the Ingestor wait, so that memory is bounded.
-const MOST_NAMES: usize = 64;
+/// Maximum number of Observations that are held one by one. Beyond it the Ingestor is held, so memory is bounded.
+const MAX_HELD_NAMES: usize = 64;
 
 with_names! {
     /// Reason why writes of Observations wait after a failure, until they are tried again.
@@ -62,9 +59,7 @@ with_names! {
 }
 
 impl HoldReason {
-    /// Returns whether a write has failed because the API server is overloaded or can't be reached, and not because
-    /// of what was written. Such a problem mostly ends within moments, and the core should make fewer writes until
-    /// then.
+    /// Returns whether the API server is overloaded or can't be reached, whatever was written.
     #[must_use]
     pub const fn is_load(self) -> bool {
         match self {
@@ -105,10 +100,10 @@ impl HoldReason {
 /// Pauses of one Ingestor's writes after failures: of single Observations, or of all its writes.
 #[derive(Clone, Debug, Default)]
 pub struct Holds {
-    ingestor: Option<Hold>,
-    names: BTreeMap<String, Hold>,
+    ingestor_hold: Option<Hold>,
+    name_holds: BTreeMap<String, Hold>,
     /// Names of the Observations whose writes have failed since the last success.
-    failing: Vec<String>,
+    failed_in_a_row: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -148,31 +143,30 @@ impl Hold {
         let same_kind = previous.filter(|hold| hold.reason.heals() == failed.reason.heals());
         let attempts = same_kind.map_or(0, |hold| hold.attempts).saturating_add(1);
         let wait = backoff(attempts, failed.reason.longest_wait(), jitter);
-        let asked = failed.retry_after.unwrap_or_default().min(LONGEST_ASKED);
+        let retry_after = failed.retry_after.unwrap_or_default().min(MAX_RETRY_AFTER);
         Self {
             reason: failed.reason,
             message: failed.message.to_owned(),
-            until: now + wait.max(asked),
+            until: now + wait.max(retry_after),
             attempts,
         }
     }
 }
 
-/// Returns how long to wait after `attempts` failed attempts. The wait doubles up to `longest`, and is random
+/// Returns how long to wait after `attempts` failed attempts. The wait doubles up to `max_wait`, and is random
 /// within its upper half, so that writes that failed together don't come back together.
 ///
 /// `jitter` is uniform in 0..1.
 #[must_use]
-pub fn backoff(attempts: u32, longest: Duration, jitter: f64) -> Duration {
+pub fn backoff(attempts: u32, max_wait: Duration, jitter: f64) -> Duration {
     let doublings = attempts.saturating_sub(1).min(16);
-    let wait = FIRST_WAIT.saturating_mul(1 << doublings).min(longest);
+    let wait = FIRST_WAIT.saturating_mul(1 << doublings).min(max_wait);
     wait.mul_f64(0.5 + jitter.clamp(0.0, 1.0) / 2.0)
 }
 
 impl Holds {
-    /// Records that a write of the Observation `name` failed for a reason that may concern it alone, so that only
-    /// its own writes wait. If too many Observations fail, all writes of the Ingestor wait. Returns this common
-    /// pause if it has just begun.
+    /// Holds the Observation `name` after a failure that may concern it alone. If too many fail, holds the whole
+    /// Ingestor, and returns that hold if it is new.
     pub fn name_failed(
         &mut self,
         now: Instant,
@@ -180,101 +174,89 @@ impl Holds {
         failed: Failed<'_>,
         jitter: f64,
     ) -> Option<&Hold> {
-        let hold = Hold::next(self.names.get(name), now, failed, jitter);
-        self.names.insert(name.to_owned(), hold);
-        if !self.failing.iter().any(|known| known == name) {
-            self.failing.push(name.to_owned());
-        }
-        let too_many = self.names.len() > MOST_NAMES;
+        let hold = Hold::next(self.name_holds.get(name), now, failed, jitter);
+        self.name_holds.insert(name.to_owned(), hold);
+        self.failed_in_a_row.insert(name.to_owned());
+        let too_many = self.name_holds.len() > MAX_HELD_NAMES;
         if too_many {
             self.evict_least_failed();
         }
-        let several = self.failing.len() >= SEVERAL || too_many;
-        (several || self.ingestor.is_some())
-            .then(|| self.ingestor_failed(now, failed, jitter))
-            .flatten()
+        let must_hold_all = self.failed_in_a_row.len() >= NAMES_TO_HOLD_ALL || too_many;
+        if !must_hold_all && !self.holds_all() {
+            return None;
+        }
+        self.ingestor_failed(now, failed, jitter)
     }
 
-    /// Records that a write failed for a reason that concerns all writes of the Ingestor, so that all of them wait.
-    /// Returns this pause if it has just begun; `None`: they were waiting already.
-    ///
-    /// Failures of writes that were under way together are one attempt, not many.
+    /// Holds all writes of the Ingestor after a failure, and returns the hold if it is new. Failures of writes that
+    /// were under way together are one attempt, not many.
     pub fn ingestor_failed(
         &mut self,
         now: Instant,
         failed: Failed<'_>,
         jitter: f64,
     ) -> Option<&Hold> {
-        let current = self.ingestor.as_ref();
-        let began = current.is_none();
+        let current = self.ingestor_hold.as_ref();
+        let is_new = current.is_none();
         if current.is_none_or(|hold| hold.until <= now) {
-            self.ingestor = Some(Hold::next(current, now, failed, jitter));
+            self.ingestor_hold = Some(Hold::next(current, now, failed, jitter));
         }
-        self.failing.clear();
-        self.ingestor.as_ref().filter(|_| began)
+        self.failed_in_a_row.clear();
+        self.ingestor_hold.as_ref().filter(|_| is_new)
     }
 
-    /// Records that the API server accepted a write of the Observation `name`. Returns whether that ended a pause
-    /// for all writes of the Ingestor.
+    /// Records a successful write of the Observation `name`. Returns whether that ended a hold of the Ingestor.
     pub fn succeeded(&mut self, name: &str) -> bool {
-        self.names.remove(name);
-        self.failing.clear();
-        self.ingestor.take().is_some()
+        self.name_holds.remove(name);
+        self.failed_in_a_row.clear();
+        self.ingestor_hold.take().is_some()
     }
 
     /// Returns when the Observation `name` may be written; `None`: at once.
     #[must_use]
     pub fn wait(&self, now: Instant, name: &str) -> Option<Instant> {
-        let ingestor = self.ingestor.as_ref().map(|hold| hold.until);
-        let named = self.names.get(name).map(|hold| hold.until);
+        let ingestor = self.ingestor_hold.as_ref().map(|hold| hold.until);
+        let named = self.name_holds.get(name).map(|hold| hold.until);
         ingestor.max(named).filter(|until| *until > now)
     }
 
-    /// Returns how many writes of the Observation `name` have failed in a row. While all writes of an Ingestor
-    /// wait, the Observation with the fewest failures is tried first, so that a few bad ones can't stop a healthy
-    /// Ingestor.
+    /// Returns how many writes of the Observation `name` have failed in a row. A held Ingestor first tries the one with
+    /// the fewest, so that a few bad ones can't stop it.
     #[must_use]
     pub fn attempts(&self, name: &str) -> u32 {
-        self.names.get(name).map_or(0, |hold| hold.attempts)
+        self.name_holds.get(name).map_or(0, |hold| hold.attempts)
     }
 
     fn evict_least_failed(&mut self) {
-        let least = self.names.iter().min_by_key(|(_, hold)| hold.attempts);
-        if let Some(name) = least.map(|(name, _)| name.clone()) {
-            self.names.remove(&name);
+        let least_failed = self.name_holds.iter().min_by_key(|(_, hold)| hold.attempts);
+        if let Some(name) = least_failed.map(|(name, _)| name.clone()) {
+            self.name_holds.remove(&name);
         }
     }
 
     /// Returns whether all writes of the Ingestor wait after failures.
     #[must_use]
     pub const fn holds_all(&self) -> bool {
-        self.ingestor.is_some()
+        self.ingestor_hold.is_some()
     }
 
-    /// Returns how many writes of the Ingestor may be under way at once. If failures have stopped all its writes,
-    /// it is one, which tests whether they work again. Otherwise it is `otherwise`.
+    /// Returns how many writes may be under way at once: `usual`, or one probe while the Ingestor is held.
     #[must_use]
-    pub const fn width(&self, otherwise: usize) -> usize {
-        if self.ingestor.is_some() {
-            1
-        } else {
-            otherwise
-        }
+    pub const fn width(&self, usual: usize) -> usize {
+        if self.holds_all() { 1 } else { usual }
     }
 
-    /// Returns the wait to report in the Ingestor's status, if any writes have to wait after failures. That is the
-    /// wait for all the Ingestor's Observations, if there is one, or else that of the Observation whose writes have
-    /// failed most often.
+    /// Returns the hold to report in the status: that of the Ingestor, or else the one with the most failed attempts.
     #[must_use]
     pub fn worst(&self) -> Option<&Hold> {
-        let names = || self.names.values().max_by_key(|hold| hold.attempts);
-        self.ingestor.as_ref().or_else(names)
+        let worst_name = || self.name_holds.values().max_by_key(|hold| hold.attempts);
+        self.ingestor_hold.as_ref().or_else(worst_name)
     }
 
-    /// Returns true if all Observations of the Ingestor may be written, and none has to wait after a failed write.
+    /// Returns whether no write is held.
     #[must_use]
     pub fn is_free(&self) -> bool {
-        self.ingestor.is_none() && self.names.is_empty()
+        self.ingestor_hold.is_none() && self.name_holds.is_empty()
     }
 }
 

@@ -7,9 +7,8 @@ use std::{
 
 use base::Bucket;
 
-/// Time constant of the moving average of a bucket's load. It is so long that a burst of a few seconds moves no
-/// bucket to another core.
-const SMOOTH: Duration = Duration::from_secs(30);
+/// Time constant of the moving average: so long that a burst of a few seconds moves no bucket to another core.
+const SMOOTHING: Duration = Duration::from_secs(30);
 
 /// Maximum time between two reports of the buckets' loads to the `coordination` crate.
 const REPORT_EVERY: Duration = Duration::from_secs(30);
@@ -20,45 +19,43 @@ const REPORT_EVERY: Duration = Duration::from_secs(30);
 pub(super) struct Load {
     rates: BTreeMap<Bucket, f64>,
     reported: BTreeMap<Bucket, u32>,
-    measured: Option<Instant>,
+    measured_at: Option<Instant>,
     reported_at: Option<Instant>,
 }
 
 impl Load {
-    /// Updates each owned bucket's load; `ended` has the number of its events finished since the last call. Returns
+    /// Updates each owned bucket's load; `finished` has the number of its events finished since the last call. Returns
     /// all loads if they must be reported: one has changed by more than a tenth, or `REPORT_EVERY` has passed.
     pub(super) fn measure(
         &mut self,
         now: Instant,
-        ended: &BTreeMap<Bucket, u64>,
+        finished: &BTreeMap<Bucket, u64>,
         ingestors: &BTreeMap<Bucket, u32>,
     ) -> Option<Vec<(Bucket, u32)>> {
-        let since = self.measured.replace(now);
-        self.rates.retain(|bucket, _| ended.contains_key(bucket));
-        let passed = since.map(|since| now.saturating_duration_since(since).as_secs_f64());
-        for (bucket, count) in ended {
+        let previous_at = self.measured_at.replace(now);
+        self.rates.retain(|bucket, _| finished.contains_key(bucket));
+        let elapsed = now.saturating_duration_since(previous_at.unwrap_or(now));
+        let seconds = elapsed.as_secs_f64();
+        for (bucket, count) in finished {
             let rate = self.rates.entry(*bucket).or_insert(0.0);
-            if let Some(passed) = passed.filter(|passed| *passed > 0.0) {
-                let share = 1.0 - (-passed / SMOOTH.as_secs_f64()).exp();
-                *rate += (to_f64(*count) / passed - *rate) * share;
+            if seconds > 0.0 {
+                let weight = 1.0 - (-seconds / SMOOTHING.as_secs_f64()).exp();
+                *rate += (to_f64(*count) / seconds - *rate) * weight;
             }
         }
-        let loads: BTreeMap<Bucket, u32> = self
-            .rates
-            .iter()
-            .map(|(bucket, rate)| {
-                let least = ingestors.get(bucket).copied().unwrap_or(0);
-                (*bucket, round_to_u32(*rate).max(least))
-            })
-            .collect();
-        let due = self
+        let load = |(bucket, rate): (&Bucket, &f64)| {
+            let minimum = ingestors.get(bucket).copied().unwrap_or(0);
+            (*bucket, round_to_u32(*rate).max(minimum))
+        };
+        let loads: BTreeMap<Bucket, u32> = self.rates.iter().map(load).collect();
+        let is_due = self
             .reported_at
             .is_none_or(|at| now.saturating_duration_since(at) >= REPORT_EVERY);
-        let changed = loads.len() != self.reported.len()
+        let has_changed = loads.len() != self.reported.len()
             || loads.iter().any(|(bucket, load)| {
                 differs_by_a_tenth(self.reported.get(bucket).copied(), *load)
             });
-        if loads.is_empty() || !(due || changed) {
+        if loads.is_empty() || !(is_due || has_changed) {
             return None;
         }
         self.reported_at = Some(now);
@@ -67,7 +64,6 @@ impl Load {
     }
 }
 
-/// Returns whether a bucket's load has changed by more than a tenth.
 fn differs_by_a_tenth(before: Option<u32>, now: u32) -> bool {
     before.is_none_or(|before| u64::from(now.abs_diff(before)) * 10 > u64::from(before))
 }
@@ -129,19 +125,10 @@ mod tests {
     fn steady_rate_is_reported_in_steps() {
         let mut bench = Bench::new(1);
         let reported: Vec<u32> = (0..300).filter_map(|_| bench.second(1_000)).collect();
-        assert!(
-            (990..=1_000).contains(reported.last().unwrap()),
-            "{reported:?}"
-        );
-        assert!(
-            reported.len() < 60,
-            "{}: not at every second",
-            reported.len()
-        );
-        assert!(
-            reported.windows(2).all(|two| two[0] <= two[1]),
-            "{reported:?}"
-        );
+        let last = reported.last().unwrap();
+        assert!((990..=1_000).contains(last), "{reported:?}");
+        assert!(reported.len() < 60, "not at every second: {reported:?}");
+        assert!(reported.is_sorted(), "{reported:?}");
     }
 
     #[test]

@@ -13,16 +13,15 @@ pub(super) struct OpenRecord {
     pub(super) accepted_at: Millis,
     /// Digest of the Ingestor's settings under which the event was accepted.
     pub(super) spec: SpecDigest,
-    /// Identity of the request that the event came with. It is recorded when the event is finished, so that a copy
-    /// of the event in another journal isn't counted again.
+    /// Identity of the event's request, by which a copy in another journal is recognised.
     pub(super) delivery: Option<Delivery>,
-    /// Number of Observations to write for the event. `waiting` is how many of these have no result yet.
+    /// Number of the event's items that are written to Observations.
     pub(super) writes: usize,
-    pub(super) waiting: usize,
+    pub(super) unfinished_writes: usize,
     pub(super) bytes: usize,
     pub(super) items: Items,
     pub(super) letters: Vec<Letter>,
-    pub(super) observed: Option<Arc<str>>,
+    pub(super) observation_name: Option<Arc<str>>,
 }
 
 impl OpenRecord {
@@ -32,11 +31,11 @@ impl OpenRecord {
             spec: record.event.spec,
             delivery: None,
             writes: 0,
-            waiting: 0,
+            unfinished_writes: 0,
             bytes,
             items: Items::default(),
             letters: Vec::new(),
-            observed: None,
+            observation_name: None,
         }
     }
 
@@ -58,8 +57,8 @@ impl OpenRecord {
         } else {
             End::Filtered
         };
-        let one = end == End::Observed && items.observed == 1;
-        let observed = self.observed.take().filter(|_| one);
+        let is_single = end == End::Observed && items.observed == 1;
+        let observed = self.observation_name.take().filter(|_| is_single);
         Ended {
             position,
             end,

@@ -14,103 +14,96 @@ use base::Position;
 
 use super::{Verdict, Window};
 
-/// Events that were skipped because writes of the same Observation have failed, and the names of the affected
-/// Observations. The journal still has these events.
+/// Events that were left in the journal because writes of their Observations have failed.
 #[derive(Debug, Default)]
 pub(super) struct Skipped {
-    /// Names of the Observations whose writes have failed, so that later events for them were skipped. When one of
-    /// them can be written again, all skipped events are read again.
-    held: HashSet<Arc<str>>,
-    /// Names of Observations whose writes haven't failed, but which get a part of a skipped event, too, since it
-    /// was split. Later events for them are skipped as well, so that each Observation gets its events in order.
-    along: HashSet<Arc<str>>,
-    records: usize,
-    first: Option<Position>,
+    /// Observations whose writes have failed. When one of them is written, all skipped events are read again.
+    held_names: HashSet<Arc<str>>,
+    /// Other Observations that get an item of a skipped event. Their later events are skipped, too, to keep the order.
+    affected_names: HashSet<Arc<str>>,
+    count: usize,
+    first_position: Option<Position>,
 }
 
 impl Skipped {
-    /// Returns whether to skip an event, and counts it if so. An event is skipped if earlier events for one of its
-    /// Observations were skipped after failed writes, since it must not overtake them.
+    /// Returns whether an event must be skipped, since it would overtake a skipped one. If so, records that.
     pub(super) fn skips(&mut self, position: Position, items: &[Verdict]) -> bool {
-        if self.first.is_none() {
+        if self.first_position.is_none() {
             return false;
         }
         let names = items.iter().filter_map(|verdict| match verdict {
             Verdict::Write(item) => Some(item.name.as_str()),
             Verdict::Filtered { .. } | Verdict::Dead(_) => None,
         });
-        let known = |name: &str| self.held.contains(name) || self.along.contains(name);
-        if !names.clone().any(known) {
+        if !names.clone().any(|name| self.has_name(name)) {
             return false;
         }
         for name in names {
-            if !self.held.contains(name) && !self.along.contains(name) {
-                self.along.insert(Arc::from(name));
+            if !self.has_name(name) {
+                self.affected_names.insert(Arc::from(name));
             }
         }
-        self.note(position);
+        self.record_skip(position);
         true
     }
 
-    fn note(&mut self, position: Position) {
-        self.records += 1;
-        self.first = Some(self.first.map_or(position, |first| first.min(position)));
+    fn has_name(&self, name: &str) -> bool {
+        self.held_names.contains(name) || self.affected_names.contains(name)
+    }
+
+    fn record_skip(&mut self, position: Position) {
+        self.count += 1;
+        let first = self.first_position.unwrap_or(position);
+        self.first_position = Some(first.min(position));
     }
 }
 
 impl Window {
-    /// Makes room in memory: drops events whose Observations can't be written, as `held` says, and leaves them in
-    /// the journal for later. The oldest event of each such Observation stays in memory, and so do split events and
-    /// those before them. Returns whether any event was dropped.
-    pub fn pass_over(&mut self, held: impl Fn(&str) -> bool) -> bool {
-        let before = self.skipped.records;
+    /// Makes room in memory: leaves events of held Observations in the journal for later. The oldest event of each
+    /// stays, and so do split events and those before them. Returns whether any event was dropped.
+    pub fn pass_over(&mut self, is_held: impl Fn(&str) -> bool) -> bool {
+        let before = self.skipped.count;
         let lanes = self.lanes.iter();
-        let long = lanes.filter(|(name, lane)| lane.waiting.len() > 1 && held(name));
-        let names: Vec<_> = long.map(|(name, _)| Arc::clone(name)).collect();
+        let held_lanes = lanes.filter(|(name, lane)| lane.waiting.len() > 1 && is_held(name));
+        let names: Vec<_> = held_lanes.map(|(name, _)| Arc::clone(name)).collect();
         for name in names {
             self.drop_lane_tail(&name);
         }
-        self.skipped.records > before
+        self.skipped.count > before
     }
 
+    /// Skips a lane's newest events, back to its first one or to one that was split.
     fn drop_lane_tail(&mut self, name: &Arc<str>) {
-        while let Some(lane) = self
-            .lanes
-            .get_mut(name)
-            .filter(|lane| lane.waiting.len() > 1)
+        while let Some(lane) = self.lanes.get_mut(name)
+            && lane.waiting.len() > 1
+            && let Some(position) = lane.waiting.back().map(|last| last.id.record.position)
+            && let Some(record) = self.records.get(&position)
+            && record.writes == 1
         {
-            let Some(last) = lane.waiting.back() else {
-                return;
-            };
-            let position = last.id.record.position;
-            let alone = self.records.get(&position).map(|open| open.writes == 1);
-            if alone != Some(true) {
-                return;
-            }
             lane.waiting.pop_back();
             self.remove_record(position);
-            self.skipped.note(position);
-            self.skipped.held.insert(Arc::clone(name));
+            self.skipped.record_skip(position);
+            self.skipped.held_names.insert(Arc::clone(name));
         }
     }
 
     /// Records that the Observation `name` was written. If later events for it were skipped after failed writes,
     /// returns the position of the first skipped event, from which the journal is to be read again.
     pub fn let_in(&mut self, name: &str) -> Option<Position> {
-        if !self.skipped.held.contains(name) {
+        if !self.skipped.held_names.contains(name) {
             return None;
         }
-        std::mem::take(&mut self.skipped).first
+        std::mem::take(&mut self.skipped).first_position
     }
 
     /// Returns how many events the queue has skipped because writes of the same Observations have failed.
     #[must_use]
     pub const fn passed_over(&self) -> usize {
-        self.skipped.records
+        self.skipped.count
     }
 
-    /// Returns how many Observations can't be written yet since their writes have failed, as `held` says.
-    pub fn held(&self, held: impl Fn(&str) -> bool) -> usize {
-        self.lanes.keys().filter(|name| held(name)).count()
+    /// Returns how many Observations can't be written yet since their writes have failed, as `is_held` says.
+    pub fn held(&self, is_held: impl Fn(&str) -> bool) -> usize {
+        self.lanes.keys().filter(|name| is_held(name)).count()
     }
 }

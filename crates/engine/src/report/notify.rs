@@ -7,26 +7,26 @@ use ops::kube::failure::Failure;
 
 impl Reporter {
     /// Creates a Kubernetes Event for an Ingestor whose requests were refused for a new reason.
-    pub(super) async fn warn_of_refusals(&self, due: &PendingWrite) {
-        let before = due.ingestor.status.as_ref();
-        let before = before.map(|status| status.refused_requests.as_slice());
-        if let Some(note) =
-            new_refusals_note(before.unwrap_or_default(), &due.status.refused_requests)
-        {
-            let created = self
-                .events
-                .warn(&due.ingestor, "RequestsRefused", "Serve", note);
-            created.await;
+    pub(super) async fn warn_of_refusals(&self, pending: &PendingWrite) {
+        let PendingWrite {
+            ingestor, status, ..
+        } = pending;
+        let before = ingestor.status.as_ref();
+        let before = before.map_or(&[][..], |status| &status.refused_requests);
+        if let Some(note) = new_refusals_note(before, &status.refused_requests) {
+            self.events
+                .warn(ingestor, "RequestsRefused", "Serve", note)
+                .await;
         }
     }
 
     /// Creates an Observation if the Ingestor's sender has fallen silent, or is heard of again. If this core ends
     /// before the status is written, the next one finds the Observation.
-    pub(super) async fn notify_of_silence(&self, due: &PendingWrite) -> Result<(), Failure> {
+    pub(super) async fn notify_of_silence(&self, pending: &PendingWrite) -> Result<(), Failure> {
         let now = self.shared.clock.now();
-        let Some((id, spec)) = silence_notification(&due.ingestor, &due.status, now) else {
+        let Some((id, spec)) = silence_notification(&pending.ingestor, &pending.status, now) else {
             return Ok(());
         };
-        notification::create(&self.context.client, &due.ingestor.metadata, &id, &spec).await
+        notification::create(&self.context.client, &pending.ingestor.metadata, &id, &spec).await
     }
 }

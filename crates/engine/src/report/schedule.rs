@@ -38,47 +38,35 @@ pub(super) enum Schedule {
 }
 
 impl WriteQueue {
-    /// Marks an Ingestor's status to be checked, since something may have changed.
     pub(super) fn mark_stale(&mut self, uid: IngestorUid) {
         self.stale.insert(uid);
     }
 
-    /// Returns the Ingestors whose status is to be checked now. The caller passes each to [`WriteQueue::schedule`] after
-    /// that.
+    /// Returns the Ingestors whose status is to be checked now. The caller then passes each to [`Self::schedule`].
     pub(super) fn take_stale(&mut self, now: Instant) -> BTreeSet<IngestorUid> {
         let mut stale = std::mem::take(&mut self.stale);
-        while self.later.first().is_some_and(|(at, _)| *at <= now) {
-            if let Some((_, uid)) = self.later.pop_first() {
-                self.schedules.remove(&uid);
-                stale.insert(uid);
-            }
+        while self.later.first().is_some_and(|(at, _)| *at <= now)
+            && let Some((_, uid)) = self.later.pop_first()
+        {
+            self.schedules.remove(&uid);
+            stale.insert(uid);
         }
         stale
     }
 
-    /// Schedules when the status of an Ingestor is written or checked next. If `schedule` is `None`, nothing happens
-    /// until something changes.
+    /// Replaces the schedule of an Ingestor's status. With `None`, nothing happens until something changes.
     pub(super) fn schedule(&mut self, uid: &IngestorUid, schedule: Option<Schedule>) {
         match self.schedules.remove(uid) {
-            Some(Schedule::Due(change, tried)) => {
-                self.due.remove(&(Reverse(change), tried, uid.clone()));
-            }
-            Some(Schedule::Later(at)) => {
-                self.later.remove(&(at, uid.clone()));
-            }
-            None => {}
-        }
+            Some(Schedule::Due(change, at)) => self.due.remove(&(Reverse(change), at, uid.clone())),
+            Some(Schedule::Later(at)) => self.later.remove(&(at, uid.clone())),
+            None => false,
+        };
+        let Some(schedule) = schedule else { return };
         match schedule {
-            Some(Schedule::Due(change, tried)) => {
-                self.due.insert((Reverse(change), tried, uid.clone()));
-            }
-            Some(Schedule::Later(at)) => {
-                self.later.insert((at, uid.clone()));
-            }
-            None => return,
-        }
-        self.schedules
-            .extend(schedule.map(|schedule| (uid.clone(), schedule)));
+            Schedule::Due(change, at) => self.due.insert((Reverse(change), at, uid.clone())),
+            Schedule::Later(at) => self.later.insert((at, uid.clone())),
+        };
+        self.schedules.insert(uid.clone(), schedule);
     }
 
     /// Returns the Ingestor whose status is to be written next, and removes it from the schedule.

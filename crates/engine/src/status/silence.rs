@@ -15,7 +15,7 @@ use base::Millis;
 use controllers::notification;
 
 /// Longest time that senders get to come back after an outage of all gateways, or of the core.
-const COMES_BACK: Duration = Duration::from_hours(1);
+const OUTAGE_GRACE: Duration = Duration::from_hours(1);
 
 /// Time until the next look at an Ingestor whose event is overdue, while a gateway is away that may have it.
 const RECHECK_AFTER: Duration = Duration::from_secs(5);
@@ -25,9 +25,9 @@ pub(super) fn silent_condition(
     inputs: &StatusInputs<'_>,
     last_event: Option<&str>,
 ) -> Option<ConditionState> {
-    let after = expected_every(inputs.ingestor)?;
+    let interval = expected_every(inputs.ingestor)?;
     let status = inputs.ingestor.status.as_ref();
-    match status.and_then(condition) {
+    match status.and_then(find_silent) {
         Some(before) if before.status == "True" => {
             let stored = status.and_then(|status| status.last_event_time.as_deref());
             if last_event == stored {
@@ -36,9 +36,10 @@ pub(super) fn silent_condition(
         }
         Some(before) => {
             let since = quiet_since(before, last_event);
-            let came_back = |served_for: Duration| served_for >= after.min(COMES_BACK);
-            if overdue_at(since, after) <= inputs.now && inputs.served_for.is_some_and(came_back) {
-                let every = duration::format(after);
+            let is_grace_over = |served_for: Duration| served_for >= interval.min(OUTAGE_GRACE);
+            let is_overdue = overdue_at(since, interval) <= inputs.now;
+            if is_overdue && inputs.served_for.is_some_and(is_grace_over) {
+                let every = duration::format(interval);
                 let message = format!("no event since {since}, and one is expected every {every}");
                 return Some(condition_true(Reason::EventOverdue, message));
             }
@@ -55,11 +56,11 @@ pub(crate) fn silence_recheck_after(
     status: &IngestorStatus,
     now: Millis,
 ) -> Option<Duration> {
-    let after = expected_every(ingestor)?;
-    let silent = condition(status).filter(|silent| silent.status == "False")?;
+    let interval = expected_every(ingestor)?;
+    let silent = find_silent(status).filter(|silent| silent.status == "False")?;
     let since = quiet_since(silent, status.last_event_time.as_deref());
-    let left = overdue_at(since, after).since(now);
-    Some(if left.is_zero() { RECHECK_AFTER } else { left })
+    let wait = overdue_at(since, interval).since(now);
+    Some(if wait.is_zero() { RECHECK_AFTER } else { wait })
 }
 
 /// Returns an id and the `spec` of the Observation that has to exist before `new` becomes the Ingestor's status.
@@ -70,12 +71,8 @@ pub(crate) fn silence_notification(
     now: Millis,
 ) -> Option<(String, Value)> {
     let is_silent = |silent: &&Condition| silent.status == "True";
-    let before = ingestor
-        .status
-        .as_ref()
-        .and_then(condition)
-        .filter(is_silent);
-    let (id, ended, text) = match (before, condition(new)) {
+    let before = ingestor.status.as_ref().and_then(find_silent);
+    let (id, ended, text) = match (before.filter(is_silent), find_silent(new)) {
         (None, Some(after)) if is_silent(&after) => {
             (after.message.clone(), false, after.message.clone())
         }
@@ -105,26 +102,26 @@ pub(crate) fn silence_notification(
 }
 
 fn expected_every(ingestor: &Ingestor) -> Option<Duration> {
-    let after = ingestor.spec.silent_after.as_ref();
-    duration::parse(after.filter(|_| ingestor.spec.enabled)?).ok()
+    let interval = ingestor.spec.silent_after.as_ref();
+    duration::parse(interval.filter(|_| ingestor.spec.enabled)?).ok()
 }
 
-fn condition(status: &IngestorStatus) -> Option<&Condition> {
+fn find_silent(status: &IngestorStatus) -> Option<&Condition> {
     let mut conditions = status.conditions.iter();
-    conditions.find(|one| one.type_ == ConditionType::Silent.as_str())
+    conditions.find(|condition| condition.type_ == ConditionType::Silent.as_str())
 }
 
 /// Returns the time of the last event, or when the condition became `False` if that is later: an Ingestor that is
 /// new or was disabled gets the whole time.
 fn quiet_since(silent: &Condition, last_event: Option<&str>) -> Timestamp {
     let last_event = last_event.and_then(|at| at.parse().ok());
-    let began = silent.last_transition_time.0;
-    last_event.map_or(began, |at: Timestamp| at.max(began))
+    let false_since = silent.last_transition_time.0;
+    last_event.map_or(false_since, |at: Timestamp| at.max(false_since))
 }
 
 /// Returns when an event is overdue. Times in a status are rounded down to the second.
-fn overdue_at(since: Timestamp, after: Duration) -> Millis {
-    let due = Millis(since.as_millisecond()).plus(after);
+fn overdue_at(since: Timestamp, interval: Duration) -> Millis {
+    let due = Millis(since.as_millisecond()).plus(interval);
     due.plus(Duration::from_secs(1))
 }
 
@@ -132,12 +129,10 @@ fn overdue_at(since: Timestamp, after: Duration) -> Millis {
 mod tests {
     use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
-    use super::{
-        super::{
-            project,
-            tests::{ingestor, inputs},
-        },
-        *,
+    use super::*;
+    use crate::status::{
+        project,
+        tests::{ingestor, inputs},
     };
     use journal::Tally;
 
@@ -146,7 +141,7 @@ mod tests {
     /// An Ingestor that expects an event each hour, its status, and what people were told.
     struct Backup {
         ingestor: Ingestor,
-        last_event: Option<Millis>,
+        tally: Tally,
         /// Id of each Observation, and whether it says that the silence is over.
         notified: Vec<(String, bool)>,
     }
@@ -155,18 +150,15 @@ mod tests {
         fn new() -> Self {
             Self {
                 ingestor: ingestor(&json!({ "silentAfter": "1h" })),
-                last_event: None,
+                tally: Tally::default(),
                 notified: Vec::new(),
             }
         }
 
-        /// Lets a core look at the Ingestor. If `ends`, the core ends before it writes the status.
-        fn reconcile(&mut self, now: i64, served_for: Option<i64>, ends: bool) {
+        /// Lets a core look at the Ingestor. If `crashes`, the core ends before it writes the status.
+        fn reconcile(&mut self, now: i64, served_for: Option<i64>, crashes: bool) {
             let status = project(&StatusInputs {
-                tally: Tally {
-                    last_accepted_at: self.last_event,
-                    ..Tally::default()
-                },
+                tally: self.tally,
                 served_for: served_for.map(|millis| Duration::from_millis(millis.unsigned_abs())),
                 now: Millis(now),
                 ..inputs(&self.ingestor, None)
@@ -177,7 +169,7 @@ mod tests {
                     self.notified.push(notified);
                 }
             }
-            if !ends {
+            if !crashes {
                 self.ingestor.status = Some(status);
             }
         }
@@ -196,14 +188,9 @@ mod tests {
         let mut backup = Backup::new();
         assert_eq!(backup.watch(0, 60), 0, "a new one has the whole time");
         assert_eq!(backup.watch(61, 200), 1);
-        assert_eq!(
-            backup.notified[0],
-            (
-                "no event since 1970-01-01T00:00:00Z, and one is expected every 1h".to_owned(),
-                false
-            )
-        );
-        backup.last_event = Some(Millis(200 * MINUTE));
+        let id = "no event since 1970-01-01T00:00:00Z, and one is expected every 1h";
+        assert_eq!(backup.notified[0], (id.to_owned(), false));
+        backup.tally.last_accepted_at = Some(Millis(200 * MINUTE));
         assert_eq!(backup.watch(201, 261), 2);
         assert!(backup.notified[1].1);
         assert_eq!(backup.watch(262, 263), 3);
@@ -250,7 +237,7 @@ mod tests {
                 backup.reconcile(now, Some(100 * MINUTE), false);
                 silences += 1;
                 assert_eq!(backup.notified.len(), 2 * silences - 1);
-                backup.last_event = Some(Millis(now));
+                backup.tally.last_accepted_at = Some(Millis(now));
                 now += MINUTE;
                 backup.reconcile(now, Some(100 * MINUTE), false);
             }

@@ -9,8 +9,8 @@ impl Queue {
     /// Limits the writes of Observations to `maxPerMinute` in the Ingestor's current spec. If this core's watch
     /// hasn't shown the Ingestor, asks the API server: it may be new. Events of a deleted Ingestor have no limit.
     pub(super) async fn apply_rate_limit(&mut self) {
-        let known = self.shared.ingestors.get(&self.uid);
-        let per_minute = if let Some(ingestor) = known {
+        let cached = self.shared.ingestors.get(&self.uid);
+        let per_minute = if let Some(ingestor) = cached {
             ingestor.spec.output.observation.max_per_minute
         } else {
             tokio::select! {
@@ -20,8 +20,7 @@ impl Queue {
                 per_minute = fetch_rate_limit(&self.shared, &self.claimed, &self.uid) => per_minute,
             }
         };
-        let mut ledger = self.account.lock();
-        if ledger.pace.set(per_minute) {
+        if self.account.lock().pace.set(per_minute) {
             self.parked = None;
         }
     }
@@ -33,18 +32,13 @@ async fn fetch_rate_limit(
     claimed: &ClaimedBucket,
     uid: &IngestorUid,
 ) -> Option<u32> {
-    let call = claimed.log.begin_call(shared.clock.instant());
-    let text = claimed.log.standing.spec_in_force(uid).await;
-    drop(call);
-    let text = text?;
-    let digest = text.digest;
-    let decider = shared.specs.get(digest, || Some(text.text)).ok()??;
+    let call = claimed.log.states.spec_in_force(uid);
+    let spec = claimed.log.track(&*shared.clock, call).await?;
+    let decider = shared.specs.get(spec.digest, || Some(spec.text)).ok()??;
     let identity = &decider.compiled.spec().ingestor;
-    let writer = &shared.writer;
-    let read = writer
-        .observations()
-        .ingestor(&identity.namespace, &identity.name);
-    let ingestor = writer.call(Verb::Get, read).await.ok()?;
-    let same = ingestor.metadata.uid.as_deref() == Some(&*uid.0);
-    same.then_some(ingestor.spec.output.observation.max_per_minute)?
+    let api = shared.writer.observations();
+    let read = api.ingestor(&identity.namespace, &identity.name);
+    let ingestor = shared.writer.call(Verb::Get, read).await.ok()?;
+    let is_same = ingestor.metadata.uid.as_deref() == Some(&*uid.0);
+    is_same.then_some(ingestor.spec.output.observation.max_per_minute)?
 }

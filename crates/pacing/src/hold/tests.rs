@@ -28,7 +28,7 @@ fn one_poisoned_name_waits_alone() {
 }
 
 #[test]
-fn several_failed_names_hold_the_ingestor() {
+fn several_failed_names_hold_the_ingestor_until_a_success() {
     let (mut holds, now) = (Holds::default(), now());
     let reason = HoldReason::TimedOut;
     assert_eq!(holds.name_failed(now, "a", failed(reason), 1.0), None);
@@ -37,29 +37,26 @@ fn several_failed_names_hold_the_ingestor() {
     assert_eq!(began.map(|hold| hold.reason), Some(reason));
     assert!(holds.wait(now, "never tried").is_some());
     assert_eq!(holds.width(32), 1);
-}
-
-#[test]
-fn probe_prefers_healthy_names() {
-    let (mut holds, now) = (Holds::default(), now());
-    for name in ["a", "b", "c"] {
-        holds.name_failed(now, name, failed(HoldReason::ServerError), 1.0);
-    }
     assert!(holds.attempts("a") > holds.attempts("healthy"));
     assert!(holds.succeeded("healthy"));
     assert_eq!(holds.wait(now, "healthy"), None);
     assert!(holds.wait(now, "a").is_some());
+    assert_eq!(
+        ["a", "b", "c"].map(|name| holds.succeeded(name)),
+        [false; 3]
+    );
+    assert!(holds.is_free());
 }
 
 #[test]
 fn the_table_of_names_is_bounded() {
     let (mut holds, now) = (Holds::default(), now());
-    for name in 0..10 * MOST_NAMES {
+    for name in 0..10 * MAX_HELD_NAMES {
         let name = name.to_string();
         holds.name_failed(now, &name, failed(HoldReason::ServerError), 1.0);
         holds.succeeded("good");
     }
-    assert!(holds.names.len() <= MOST_NAMES);
+    assert!(holds.name_holds.len() <= MAX_HELD_NAMES);
 }
 
 #[test]
@@ -90,15 +87,6 @@ fn backoff_restarts_after_an_outage() {
 }
 
 #[test]
-fn a_success_sets_the_ingestor_free() {
-    let (mut holds, now) = (Holds::default(), now());
-    holds.ingestor_failed(now, failed(HoldReason::Forbidden), 1.0);
-    assert!(holds.succeeded("x"));
-    assert!(holds.is_free());
-    assert!(!holds.succeeded("x"));
-}
-
-#[test]
 fn the_server_may_ask_for_longer_but_not_for_a_day() {
     let (mut holds, now) = (Holds::default(), now());
     let mut asked = failed(HoldReason::Throttled);
@@ -108,7 +96,7 @@ fn the_server_may_ask_for_longer_but_not_for_a_day() {
     asked.retry_after = Some(Duration::from_hours(24));
     let later = now + Duration::from_secs(9);
     holds.ingestor_failed(later, asked, 0.0);
-    assert_eq!(holds.wait(later, "x"), Some(later + LONGEST_ASKED));
+    assert_eq!(holds.wait(later, "x"), Some(later + MAX_RETRY_AFTER));
 }
 
 proptest::proptest! {
