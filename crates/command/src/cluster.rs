@@ -22,7 +22,7 @@ pub async fn get_optional(
 ) -> Result<Option<Value>, Failure> {
     match get(client, object, uri).await {
         Err(failure) if failure.cause.code() == Some(404) => Ok(None),
-        found => found.map(Some),
+        result => result.map(Some),
     }
 }
 
@@ -31,26 +31,28 @@ pub async fn get_raw(client: &Client, object: String, uri: String) -> Result<Byt
     call::send(client, Call::new(Verb::Get, object, uri)).await
 }
 
-/// Lists objects of the API server page by page, and returns what `read` finds in them. `path` may have a query.
+/// Lists objects of the API server page by page, and returns what `parse` finds in them. `path` may have a query.
 pub async fn list<T>(
     client: &Client,
     object: &str,
     path: &str,
-    read: impl Fn(&Value) -> Option<T>,
+    parse: impl Fn(&Value) -> Option<T>,
 ) -> Result<Vec<T>, Failure> {
-    let mut all = Vec::new();
-    let mut next = String::new();
+    let mut parsed = Vec::new();
+    let mut continue_param = String::new();
     let separator = if path.contains('?') { '&' } else { '?' };
     loop {
         // A page of a thousand Ingestors has a few MiB.
-        let uri = format!("{path}{separator}limit=1000{next}");
+        let uri = format!("{path}{separator}limit=1000{continue_param}");
         let call = Call::new(Verb::List, object.to_owned(), uri);
         let page: Value = call::send_for(client, call).await?;
         let items = page.get("items").and_then(Value::as_array);
-        all.extend(items.into_iter().flatten().filter_map(&read));
+        parsed.extend(items.into_iter().flatten().filter_map(&parse));
         match page.pointer("/metadata/continue").and_then(Value::as_str) {
-            Some(more) if !more.is_empty() => next = format!("&continue={}", escape_query(more)),
-            _ => return Ok(all),
+            Some(token) if !token.is_empty() => {
+                continue_param = format!("&continue={}", escape_query(token))
+            }
+            _ => return Ok(parsed),
         }
     }
 }

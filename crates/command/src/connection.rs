@@ -28,9 +28,10 @@ pub enum ClusterAccess {
 /// variables, else from within the Pod in which this runs, else by `kubectl`'s default kubeconfig.
 pub fn choose_access(flag: Option<&Path>, environment: &Environment) -> Option<ClusterAccess> {
     // KUBECONFIG may name several; what is meant by "current" is in the first.
-    let listed =
+    let first_of_kubeconfig =
         || non_empty_variable(environment, "KUBECONFIG").and_then(|paths| paths.split(':').next());
-    let variable = || non_empty_variable(environment, "ZEN_FABRIC_KUBECONFIG").or_else(listed);
+    let variable =
+        || non_empty_variable(environment, "ZEN_FABRIC_KUBECONFIG").or_else(first_of_kubeconfig);
     let flag_path = flag.map(Path::to_owned);
     if let Some(path) = flag_path.or_else(|| variable().map(PathBuf::from)) {
         return Some(ClusterAccess::Kubeconfig(path));

@@ -29,12 +29,8 @@ pub enum Exit {
 impl Exit {
     /// Returns the outcome of a subcommand that can find something wrong.
     #[must_use]
-    pub const fn of(is_well: bool) -> Self {
-        if is_well {
-            Self::Success
-        } else {
-            Self::Failure
-        }
+    pub const fn of(is_ok: bool) -> Self {
+        if is_ok { Self::Success } else { Self::Failure }
     }
 }
 
@@ -53,6 +49,6 @@ pub type Environment = Vec<(String, String)>;
 
 /// Returns the value of an environment variable, also if it is empty.
 pub fn variable<'e>(environment: &'e Environment, name: &str) -> Option<&'e str> {
-    let found = environment.iter().find(|(key, _)| key == name);
-    found.map(|(_, value)| value.as_str())
+    let entry = environment.iter().find(|(key, _)| key == name);
+    entry.map(|(_, value)| value.as_str())
 }

@@ -105,15 +105,15 @@ impl<E: Into<Box<dyn Error + Send + Sync>>> From<E> for Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "error: {}", self.error)?;
-        let mut above = self.error.to_string();
+        let mut outer_text = self.error.to_string();
         let mut cause = self.error.source();
         while let Some(error) = cause {
             let text = error.to_string();
             // Some libraries put the cause into their own words as well.
-            if !above.ends_with(&text) {
+            if !outer_text.ends_with(&text) {
                 writeln!(f, "  because: {text}")?;
             }
-            above = text;
+            outer_text = text;
             cause = error.source();
         }
         Ok(())

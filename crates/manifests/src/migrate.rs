@@ -40,7 +40,7 @@ struct UnmappedField {
     /// Path of the field in the old object, such as `spec.dedup.fields`.
     field: String,
     /// Advice to the user on what to do without this field of the old object, or why Zen Fabric doesn't need it.
-    why: &'static str,
+    advice: &'static str,
 }
 
 /// An object that was converted from one of Zen Watcher, with the old fields that have no counterpart.
@@ -63,7 +63,7 @@ pub struct Migrated {
 pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let mut documents = Vec::new();
     for file in &args.files {
-        let input = validate::read(file, streams);
+        let input = validate::read_input(file, streams);
         let input =
             input.map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;
         documents.extend(validate::documents::read(&input).map_err(Failure::usage)?);
@@ -89,9 +89,9 @@ pub fn migrate(documents: &[Document]) -> Result<Migrated, serde_saphyr::ser::Er
     for document in documents {
         let title = one_line(&document.title());
         match convert(&document.object) {
-            Ok(all) => {
-                for converted in all {
-                    print(&title, &converted, &mut migrated.text)?;
+            Ok(objects) => {
+                for converted in objects {
+                    append_yaml(&title, &converted, &mut migrated.text)?;
                 }
             }
             Err(why) => {
@@ -107,14 +107,14 @@ pub fn migrate(documents: &[Document]) -> Result<Migrated, serde_saphyr::ser::Er
     let unreadable = report.unreadable.iter().map(ToString::to_string);
     migrated.problems.extend(unreadable);
     let errors = report.findings.iter();
-    let errors = errors.filter(|found| found.level == Level::Error);
-    let errors = errors.map(|found| {
+    let errors = errors.filter(|finding| finding.level == Level::Error);
+    let errors = errors.map(|finding| {
         let validate::Finding {
             object,
             field,
             message,
             ..
-        } = found;
+        } = finding;
         let colon = if field.is_empty() { "" } else { ": " };
         format!("to be mended in the result: {object}: {field}{colon}{message}")
     });
@@ -125,26 +125,26 @@ pub fn migrate(documents: &[Document]) -> Result<Migrated, serde_saphyr::ser::Er
 fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
     let text = |name: &str| object.get(name).and_then(Value::as_str).unwrap_or_default();
     let (group, version) = text("apiVersion").split_once('/').unwrap_or_default();
-    let mut all = match (group, text("kind")) {
+    let mut objects = match (group, text("kind")) {
         (GROUP, "Ingester") => ingestor::convert(object)?,
         (GROUP, "Observation") => vec![observation::convert(object)],
         _ => return Err("is no Ingester or Observation of zen.kube-zen.io, and is left out"),
     };
     if !VERSIONS.contains(&version) {
-        for converted in &mut all {
+        for converted in &mut objects {
             let unknown = UnmappedField {
                 field: format!("apiVersion {version}"),
-                why: "isn't known, so that fields may have another meaning",
+                advice: "isn't known, so that fields may have another meaning",
             };
             converted.unmapped.insert(0, unknown);
         }
     }
-    Ok(all)
+    Ok(objects)
 }
 
 /// Writes an object of Zen Fabric that was converted from one of Zen Watcher, as YAML. The comment before it lists the
 /// fields of the Zen Watcher object that have no counterpart in Zen Fabric.
-fn print(
+fn append_yaml(
     title: &str,
     converted: &Converted,
     text: &mut String,
@@ -164,7 +164,7 @@ fn print(
     };
     // Writing to a String can't fail.
     writeln!(text, "# From {title}{end}").ok();
-    for UnmappedField { field, why } in &converted.unmapped {
+    for UnmappedField { field, advice: why } in &converted.unmapped {
         writeln!(text, "#   {}: {why}", one_line(field)).ok();
     }
     text.push_str(&object);
@@ -177,25 +177,25 @@ fn print(
 /// Replaces line breaks and control characters by spaces: names come from files, and a YAML comment ends with its
 /// line.
 pub(super) fn one_line(text: &str) -> String {
-    let ends = |char: char| char.is_control() || matches!(char, '\u{2028}' | '\u{2029}');
-    text.replace(ends, " ")
+    let ends_line = |char: char| char.is_control() || matches!(char, '\u{2028}' | '\u{2029}');
+    text.replace(ends_line, " ")
 }
 
 /// Returns the metadata that a converted object keeps from the old one, which was made for Zen Watcher. These are the
 /// fields that users set: name, namespace, labels and annotations.
-fn metadata(object: &Value) -> serde_json::Map<String, Value> {
+fn user_metadata(object: &Value) -> serde_json::Map<String, Value> {
     /// Annotation that `kubectl apply` writes for itself.
     const APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
     let old = object.get("metadata").and_then(Value::as_object);
-    let own = ["name", "generateName", "namespace", "labels", "annotations"];
-    let kept = old.into_iter().flatten();
-    let kept = kept.filter(|(name, _)| own.contains(&name.as_str()));
-    let mut kept: serde_json::Map<String, Value> = kept
+    let user_fields = ["name", "generateName", "namespace", "labels", "annotations"];
+    let metadata = old.into_iter().flatten();
+    let metadata = metadata.filter(|(name, _)| user_fields.contains(&name.as_str()));
+    let mut metadata: serde_json::Map<String, Value> = metadata
         .map(|(name, value)| (name.clone(), value.clone()))
         .collect();
-    if let Some(Value::Object(annotations)) = kept.get_mut("annotations") {
+    if let Some(Value::Object(annotations)) = metadata.get_mut("annotations") {
         annotations.remove(APPLIED);
     }
-    kept.retain(|_, value| !fields::is_empty_value(value));
-    kept
+    metadata.retain(|_, value| !fields::is_empty_value(value));
+    metadata
 }

@@ -26,22 +26,22 @@ pub fn document() -> Value {
         },
         "servers": [server("The port for senders", "https://{host}", "host", "localhost:8080")],
         "paths": {
-            "/hooks/{namespace}/{path}": { "post": intake() },
-            "/healthz": { "get": health() },
-            "/livez": operator("getLive", "Whether the process runs", &[("200", "It runs.")]),
-            "/readyz": operator("getReady", "Whether the process does its work", &[
+            "/hooks/{namespace}/{path}": { "post": send_event_operation() },
+            "/healthz": { "get": health_operation() },
+            "/livez": admin_path("getLive", "Whether the process runs", &[("200", "It runs.")]),
+            "/readyz": admin_path("getReady", "Whether the process does its work", &[
                 ("200", "It is ready."),
                 ("503", "A line for each check that fails."),
             ]),
-            "/metrics": operator("getMetrics", "Metrics in the text format of Prometheus", &[
+            "/metrics": admin_path("getMetrics", "Metrics in the text format of Prometheus", &[
                 ("200", "All metrics."),
                 ("500", "They could not be gathered."),
             ]),
-            "/openapi.json": operator("getContract", "This document", &[("200", "As JSON.")]),
+            "/openapi.json": admin_path("getContract", "This document", &[("200", "As JSON.")]),
         },
         "components": {
-            "schemas": { "Accepted": accepted(), "Problem": problem() },
-            "headers": headers(),
+            "schemas": { "Accepted": accepted_schema(), "Problem": problem_schema() },
+            "headers": header_components(),
             "securitySchemes": {
                 "basic": { "type": "http", "scheme": "basic" },
                 "bearer": { "type": "http", "scheme": "bearer" },
@@ -58,8 +58,8 @@ fn server(description: &str, url: &str, variable: &str, default: &str) -> Value 
     })
 }
 
-fn intake() -> Value {
-    let label = |name: &str, description: &str| {
+fn send_event_operation() -> Value {
+    let path_parameter = |name: &str, description: &str| {
         json!({
             "name": name, "in": "path", "required": true, "description": description,
             "schema": { "type": "string", "minLength": 1 },
@@ -76,8 +76,8 @@ fn intake() -> Value {
         "description": "The Ingestor's `auth` says how a request proves who sends it. Schemes that sign the body need headers of their own: see docs/schemes.md.",
         "security": [{}, { "basic": [] }, { "bearer": [] }],
         "parameters": [
-            label("namespace", "The Ingestor's namespace."),
-            label("path", "The Ingestor's path, by default its name."),
+            path_parameter("namespace", "The Ingestor's namespace."),
+            path_parameter("path", "The Ingestor's path, by default its name."),
             header("Idempotency-Key", "Names the delivery, so that a repeated one is recognised. The Ingestor may name another header.", id),
             header("Prefer", &format!("`wait=N` waits up to N seconds, at most {wait}, for the Observation."), json!({ "type": "string" })),
             header("X-Request-Id", "Comes back with the answer if it is a UUID.", json!({ "type": "string" })),
@@ -88,7 +88,7 @@ fn intake() -> Value {
             "required": true,
             "content": { "application/json": { "schema": {} } },
         },
-        "responses": answers(),
+        "responses": send_event_responses(),
         "x-limits": {
             "headerFields": limits.headers,
             "headerBytes": limits.header_bytes,
@@ -102,11 +102,11 @@ fn intake() -> Value {
 
 /// Returns the gateway's possible responses to an event: first those that accept it, then one for each HTTP status
 /// with which it is refused.
-fn answers() -> Value {
+fn send_event_responses() -> Value {
     let document = json!({ "schema": { "$ref": "#/components/schemas/Accepted" } });
     let accepted = |description: &str, content: Value| {
         let headers = ["Location", "Idempotency-Replayed", "Preference-Applied"];
-        answer(description, &headers, content)
+        response(description, &headers, content)
     };
     let json = json!({ "application/json": document });
     let handshakes = json!({
@@ -132,12 +132,12 @@ fn answers() -> Value {
     }
     for (status, titles) in titles {
         let titles = titles.into_iter().collect::<Vec<_>>().join(". ");
-        answers.insert(status.to_string(), refused(status, &titles));
+        answers.insert(status.to_string(), refusal_response(status, &titles));
     }
     answers.into()
 }
 
-fn refused(status: u16, titles: &str) -> Value {
+fn refusal_response(status: u16, titles: &str) -> Value {
     let (advice, headers): (_, &[&str]) = match status {
         401 => ("Don't send it again.", &["WWW-Authenticate"]),
         405 => ("Don't send it again.", &["Allow"]),
@@ -151,10 +151,10 @@ fn refused(status: u16, titles: &str) -> Value {
         _ => ("Don't send it again.", &[]),
     };
     let content = json!({ MEDIA_TYPE: { "schema": { "$ref": "#/components/schemas/Problem" } } });
-    answer(&format!("{titles}. {advice}"), headers, content)
+    response(&format!("{titles}. {advice}"), headers, content)
 }
 
-fn answer(description: &str, headers: &[&str], content: Value) -> Value {
+fn response(description: &str, headers: &[&str], content: Value) -> Value {
     let headers = headers.iter().chain(&["X-Request-Id"]);
     let headers = headers.map(|name| {
         (
@@ -165,21 +165,21 @@ fn answer(description: &str, headers: &[&str], content: Value) -> Value {
     json!({ "description": description, "headers": headers.collect::<Map<_, _>>(), "content": content })
 }
 
-fn health() -> Value {
+fn health_operation() -> Value {
     let text = json!({ "text/plain": { "schema": { "type": "string" } } });
     json!({
         "operationId": "getHealth",
         "summary": "Whether the gateway accepts events, for load balancers",
         "responses": {
-            "200": answer("It accepts events.", &[], text),
-            "503": refused(503, "It accepts none"),
+            "200": response("It accepts events.", &[], text),
+            "503": refusal_response(503, "It accepts none"),
         },
     })
 }
 
 /// Returns the `OpenAPI` description of a path on the admin port. Its responses are text, except for the `OpenAPI`
 /// document itself.
-fn operator(id: &str, summary: &str, answers: &[(&str, &str)]) -> Value {
+fn admin_path(id: &str, summary: &str, answers: &[(&str, &str)]) -> Value {
     let media = if id == "getContract" {
         "application/json"
     } else {
@@ -203,7 +203,7 @@ fn operator(id: &str, summary: &str, answers: &[(&str, &str)]) -> Value {
     })
 }
 
-fn accepted() -> Value {
+fn accepted_schema() -> Value {
     json!({
         "type": "object",
         "required": ["id", "status"],
@@ -214,7 +214,7 @@ fn accepted() -> Value {
     })
 }
 
-fn problem() -> Value {
+fn problem_schema() -> Value {
     let types: BTreeSet<_> = Kind::ALL.into_iter().map(Kind::urn).collect();
     json!({
         "type": "object",
@@ -232,7 +232,7 @@ fn problem() -> Value {
     })
 }
 
-fn headers() -> Value {
+fn header_components() -> Value {
     let text = |description: &str, required: bool| json!({ "description": description, "required": required, "schema": { "type": "string" } });
     json!({
         "Accept-Encoding": text("The content codings that are accepted.", false),

@@ -80,7 +80,7 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let mut inputs = Vec::new();
     let mut unreadable = Vec::new();
     for file in &args.files {
-        match read(file, streams) {
+        match read_input(file, streams) {
             Ok(input) => inputs.push(input),
             Err(error) => unreadable.push(Unreadable {
                 file: file.display().to_string(),
@@ -95,8 +95,9 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
         return Ok(report.exit());
     };
     write!(streams.err, "{report}")?;
-    let wrong = |error: &dyn fmt::Display| Failure::usage(format!("{}: {error}", file.display()));
-    let tried = read(file, streams).map_err(|error| wrong(&error))?;
+    let usage_error =
+        |error: &dyn fmt::Display| Failure::usage(format!("{}: {error}", file.display()));
+    let sample = read_input(file, streams).map_err(|error| usage_error(&error))?;
     let documents: Vec<Document> = inputs
         .iter()
         .filter_map(|it| documents::read(it).ok())
@@ -104,9 +105,9 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
         .collect();
     let valid: Vec<_> = documents
         .iter()
-        .filter(|one| report.is_valid(one))
+        .filter(|document| report.is_valid(document))
         .collect();
-    let text = trial::run(&valid, &tried).map_err(|error| wrong(&error))?;
+    let text = trial::run(&valid, &sample).map_err(|error| usage_error(&error))?;
     if text.is_empty() {
         writeln!(
             streams.err,
@@ -119,12 +120,12 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
 }
 
 /// Reads a file, or standard input.
-pub(super) fn read(file: &PathBuf, streams: &mut Streams<'_>) -> io::Result<Input> {
+pub(super) fn read_input(file: &PathBuf, streams: &mut Streams<'_>) -> io::Result<Input> {
     use io::Read as _;
 
     let mut bytes = Vec::new();
-    let stdin = file.as_os_str() == "-";
-    let size = if stdin {
+    let is_stdin = file.as_os_str() == "-";
+    let size = if is_stdin {
         (&mut *streams.input)
             .take(MAX_BYTES + 1)
             .read_to_end(&mut bytes)?
@@ -168,7 +169,7 @@ pub fn validate(inputs: &[Input]) -> Report {
     let mut documents = Vec::new();
     for input in inputs {
         match documents::read(input) {
-            Ok(found) => documents.extend(found),
+            Ok(parsed) => documents.extend(parsed),
             Err(error) => report.unreadable.push(error),
         }
     }
@@ -208,9 +209,9 @@ pub fn validate(inputs: &[Input]) -> Report {
                 }
             }
         }
-        for (field, read) in document.renamed() {
+        for (field, new_name) in document.renamed() {
             let message = format!(
-                "kubectl reads this name as {read}, since it has no quotes: put it in quotes"
+                "kubectl reads this name as {new_name}, since it has no quotes: put it in quotes"
             );
             add(Level::Warning, Complaint { field, message });
         }
@@ -221,18 +222,18 @@ pub fn validate(inputs: &[Input]) -> Report {
         }
         report.checked += 1;
     }
-    let alone = accepted.iter().flat_map(|one| {
-        let found = lints::lint_ingestor(&one.ingestor).into_iter();
-        found.map(|(level, complaint)| (one.document, level, complaint))
+    let single = accepted.iter().flat_map(|entry| {
+        let parsed = lints::lint_ingestor(&entry.ingestor).into_iter();
+        parsed.map(|(level, complaint)| (entry.document, level, complaint))
     });
-    let repeated = duplicate_documents(&documents);
-    for (document, level, complaint) in alone
+    let duplicates = duplicate_documents(&documents);
+    for (document, level, complaint) in single
         .chain(lints::lint_across_documents(&accepted, &secrets))
-        .chain(repeated)
+        .chain(duplicates)
     {
         let index = documents
             .iter()
-            .position(|known| std::ptr::eq(known, document));
+            .position(|candidate| std::ptr::eq(candidate, document));
         if let Some(findings) = index.and_then(|index| findings.get_mut(index)) {
             findings.push(Finding::new(document, level, complaint));
         }
@@ -302,12 +303,12 @@ fn action_fault(action: &Action, verify: Option<&Verify>) -> Option<Complaint> {
 /// example their number per second.
 fn namespace_faults(namespace: &serde_json::Value) -> Vec<Complaint> {
     let annotations = namespace.pointer("/metadata/annotations").cloned();
-    let annotations = annotations.and_then(|it| serde_json::from_value(it).ok());
-    let wrong = tenant::complaints(&annotations.unwrap_or_default()).into_iter();
-    wrong
-        .map(|wrong| Complaint {
+    let annotations = annotations.and_then(|value| serde_json::from_value(value).ok());
+    let complaint = tenant::complaints(&annotations.unwrap_or_default()).into_iter();
+    complaint
+        .map(|complaint| Complaint {
             field: "metadata.annotations".to_owned(),
-            message: wrong.to_string(),
+            message: complaint.to_string(),
         })
         .collect()
 }

@@ -57,7 +57,7 @@ pub struct Args {
     #[arg(long)]
     url: Option<String>,
     /// Time at which the request was sent, as RFC 3339 or Unix time [default: what the capture says, or now]
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = parse_time_flag)]
     at: Option<i64>,
     /// PEM file with the certificates that the client showed (mtls)
     #[arg(long, value_name = "FILE")]
@@ -91,9 +91,9 @@ pub struct Args {
     output: Format,
 }
 
-fn moment(text: &str) -> Result<i64, String> {
+fn parse_time_flag(text: &str) -> Result<i64, String> {
     let wrong = || "write a time such as 2026-01-31T12:00:00Z, or a Unix time".to_owned();
-    capture::moment(text).ok_or_else(wrong)
+    capture::parse_time(text).ok_or_else(wrong)
 }
 
 pub async fn run(
@@ -119,8 +119,9 @@ fn read_capture(args: &Args, streams: &mut Streams<'_>) -> Result<CapturedReques
             if path.as_os_str() == "-" {
                 streams.input.read_to_end(&mut text)?;
             } else {
-                let wrong = |error| Failure::usage(format!("read {}: {error}", path.display()));
-                text = fs::read(path).map_err(wrong)?;
+                let unreadable =
+                    |error| Failure::usage(format!("read {}: {error}", path.display()));
+                text = fs::read(path).map_err(unreadable)?;
             }
             CapturedRequest::read(&text).map_err(Failure::usage)?
         }
@@ -138,7 +139,7 @@ fn read_capture(args: &Args, streams: &mut Streams<'_>) -> Result<CapturedReques
     }
     captured.method = args.method.clone().or(captured.method);
     captured.url = args.url.clone().or(captured.url);
-    captured.at = args.at.or(captured.at);
+    captured.sent_at = args.at.or(captured.sent_at);
     let length = captured.headers.get(header::CONTENT_LENGTH);
     if captured.body.is_none() && length.is_some_and(|length| length != "0") {
         return Err(Failure::usage(
@@ -156,8 +157,8 @@ fn trim_added_line_end(captured: &mut CapturedRequest) {
     let (Some(length), Some(body)) = (length, &mut captured.body) else {
         return;
     };
-    let has = body.len();
-    if captured.is_rewritten || has == length {
+    let actual = body.len();
+    if captured.is_rewritten || actual == length {
         return;
     }
     let added = body.get(length..).unwrap_or_default();
@@ -165,7 +166,7 @@ fn trim_added_line_end(captured: &mut CapturedRequest) {
         body.truncate(length);
         format!("the capture has a line end behind the {length} bytes of the body, which isn't part of it")
     } else {
-        format!("the capture has {has} bytes of a body, and Content-Length says {length}")
+        format!("the capture has {actual} bytes of a body, and Content-Length says {length}")
     });
 }
 
@@ -173,8 +174,8 @@ fn trim_added_line_end(captured: &mut CapturedRequest) {
 fn given_secrets(args: &Args, environment: &Environment) -> Result<Vec<SecretBytes>, Failure> {
     let read = |path: &PathBuf| {
         let bytes = fs::read(path);
-        let wrong = |error| Failure::usage(format!("read {}: {error}", path.display()));
-        bytes.map(secret).map_err(wrong)
+        let unreadable = |error| Failure::usage(format!("read {}: {error}", path.display()));
+        bytes.map(secret).map_err(unreadable)
     };
     let files: Vec<_> = args
         .secret_file
@@ -200,8 +201,10 @@ async fn judge_capture(
     let target = captured.target().to_owned();
     let path = endpoint_of(&target);
     let now = SystemClock.now().0.div_euclid(1_000);
-    let now = captured.at.unwrap_or(now);
-    let found = objects.ingestor(args.ingestor.as_deref(), path).await?;
+    let now = captured.sent_at.unwrap_or(now);
+    let found = objects
+        .find_ingestor(args.ingestor.as_deref(), path)
+        .await?;
     let Some(ingestor) = found else {
         let why = format!("no Ingestor has the path {target}: the gateway answers 404");
         return Ok(Report::new("none", now).with(Check::route(Err(why))));
@@ -223,7 +226,7 @@ async fn judge_capture(
         });
     }
     let public_url = public_url(args, &ingestor, &captured);
-    let place = EndpointInfo {
+    let info = EndpointInfo {
         namespace: &endpoint.namespace,
         public_url: &public_url,
         any_host: has_ip_host(&public_url),
@@ -232,7 +235,7 @@ async fn judge_capture(
     let entries: Vec<_> = endpoint.auth.iter().zip(&keys).collect();
     let (mut verifiers, mut unusable) = (Vec::new(), Vec::new());
     for (auth, keys) in &entries {
-        match verifier(place, auth, keys) {
+        match build_verifier(info, auth, keys) {
             Ok(verifier) => verifiers.push(verifier),
             Err(why) => unusable.push(why),
         }
@@ -243,7 +246,7 @@ async fn judge_capture(
     let unusable = unusable.iter();
     let notes = unusable.map(|why| format!("an entry of `auth` accepts nobody: {why}"));
     report.notes.extend(notes);
-    let certificates = certificates(args)?;
+    let certificates = read_client_certificates(args)?;
     let request = Request {
         headers: &captured.headers,
         body: captured.body.as_deref().unwrap_or_default(),
@@ -253,36 +256,40 @@ async fn judge_capture(
         certificates: &certificates,
     };
     learn_public_keys(&verifiers, &request, &given).await?;
-    let causes = Diagnosis {
+    let diagnosis = Diagnosis {
         entries: &entries,
-        place,
-        base: captured.base(),
+        info,
+        base_url: captured.base_url(),
         verifiers: &verifiers,
     };
-    Ok(add_checks(report, &endpoint, &causes, &captured, request))
+    Ok(add_checks(
+        report, &endpoint, &diagnosis, &captured, request,
+    ))
 }
 
 /// Checks the captured request as a gateway would, and looks for the cause if its signature doesn't fit.
 fn add_checks(
     mut report: Report,
     endpoint: &Endpoint,
-    causes: &Diagnosis<'_>,
+    diagnosis: &Diagnosis<'_>,
     captured: &CapturedRequest,
     request: Request<'_>,
 ) -> Report {
-    let original = captured.is_rewritten.then(|| causes.signed_body(&request));
-    let original = original.flatten();
-    if let Some((how, _)) = &original {
-        let note = format!("the capture has a rewritten body; {how}, it matches");
+    let signed = captured
+        .is_rewritten
+        .then(|| diagnosis.signed_body(&request));
+    let signed = signed.flatten();
+    if let Some((change, _)) = &signed {
+        let note = format!("the capture has a rewritten body; {change}, it matches");
         report.notes.push(note);
     }
-    let body = original.as_ref();
+    let body = signed.as_ref();
     let body = body.map_or(request.body, |(_, body)| body.as_slice());
     let request = Request { body, ..request };
-    for step in judge::judge(endpoint, causes.verifiers, &request) {
+    for step in judge::judge(endpoint, diagnosis.verifiers, &request) {
         let mut check = Check::for_step(step);
         if check.check == "signature" && !check.ok {
-            check.add_advice(causes.find(&request), captured.at.is_some());
+            check.add_advice(diagnosis.find_cause(&request), captured.sent_at.is_some());
         }
         report = report.with(check);
     }
@@ -297,7 +304,7 @@ fn add_checks(
 ///
 /// # Errors
 /// The text has none of these forms, or lacks the body.
-pub(super) fn capture(text: &[u8]) -> Result<CapturedRequest, String> {
+pub(super) fn parse_capture(text: &[u8]) -> Result<CapturedRequest, String> {
     let mut captured = CapturedRequest::read(text).map_err(|error| error.to_string())?;
     let length = captured.headers.get(header::CONTENT_LENGTH);
     if captured.body.is_none() && length.is_none_or(|length| length != "0") {
@@ -324,14 +331,15 @@ pub(super) fn endpoint_of(target: &str) -> Option<(&str, &str)> {
 /// Checks whether the captured request was sent to the Ingestor's endpoint. A request that was captured elsewhere
 /// has another path.
 fn check_route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String, String> {
-    let own = paths::path_of(ingestor);
-    let (namespace, name) = own.ok_or("the Ingestor has no webhook: the gateway answers 404")?;
+    let own_path = paths::path_of(ingestor);
+    let (namespace, name) =
+        own_path.ok_or("the Ingestor has no webhook: the gateway answers 404")?;
     let url = format!("/hooks/{namespace}/{name}");
     if !ingestor.spec.enabled {
         return Err("spec.enabled is false: the gateway answers 404".to_owned());
     }
     match path {
-        Some(path) if own != Some(path) => {
+        Some(path) if own_path != Some(path) => {
             let (namespace, name) = path;
             Err(format!(
                 "it was sent to /hooks/{namespace}/{name}, and the endpoint is {url}: the gateway answers 404"
@@ -343,13 +351,19 @@ fn check_route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String
 }
 
 /// Creates the verifier of an entry of an Ingestor's `auth`, or returns why the entry accepts nothing.
-fn verifier(place: EndpointInfo<'_>, auth: &Auth, keys: &AuthKeys) -> Result<Verifier, String> {
-    let made = match keys {
+fn build_verifier(
+    info: EndpointInfo<'_>,
+    auth: &Auth,
+    keys: &AuthKeys,
+) -> Result<Verifier, String> {
+    let verifier = match keys {
         AuthKeys::Missing(what) => return Err(format!("{what} doesn't exist")),
-        AuthKeys::Object(values) => Verifier::with_held(place, auth, values).map(|(made, _)| made),
-        AuthKeys::Values(values) => Verifier::at(place, auth, values),
+        AuthKeys::Object(values) => {
+            Verifier::with_held(info, auth, values).map(|(verifier, _)| verifier)
+        }
+        AuthKeys::Values(values) => Verifier::at(info, auth, values),
     };
-    made.map_err(|error: Unusable| error.to_string())
+    verifier.map_err(|error: Unusable| error.to_string())
 }
 
 /// Returns the part of the webhook endpoint's URL before the path, such as `https://hooks.example.com`. It comes
@@ -364,7 +378,7 @@ fn public_url(args: &Args, ingestor: &Ingestor, captured: &CapturedRequest) -> S
     args.public_url
         .clone()
         .or(from_status)
-        .or_else(|| captured.base())
+        .or_else(|| captured.base_url())
         .or_else(|| host.map(|host| format!("https://{host}")))
         .unwrap_or_default()
 }
@@ -376,14 +390,14 @@ fn has_ip_host(url: &str) -> bool {
     host.is_some_and(|host| host.parse::<SocketAddr>().is_ok())
 }
 
-fn certificates(args: &Args) -> Result<Vec<CertificateDer<'static>>, Failure> {
+fn read_client_certificates(args: &Args) -> Result<Vec<CertificateDer<'static>>, Failure> {
     let Some(path) = &args.client_cert else {
         return Ok(Vec::new());
     };
-    let wrong = |why: &dyn std::fmt::Display| {
+    let unreadable = |why: &dyn std::fmt::Display| {
         Failure::usage(format!("read certificates of {}: {why}", path.display()))
     };
-    let pem = fs::read(path).map_err(|error| wrong(&error))?;
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
-    all.map_err(|error| wrong(&error))
+    let pem = fs::read(path).map_err(|error| unreadable(&error))?;
+    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
+    certificates.map_err(|error| unreadable(&error))
 }

@@ -8,11 +8,11 @@ use api::ingestor::Field;
 /// Delimiters of expressions in the templates of other tools, which users write by mistake.
 const TEMPLATES: [(&str, &str); 3] = [("{{", "}}"), ("$(", ")"), ("${", "}")];
 
-/// Finds constants of the field `at` that were probably meant as expressions, such as `body.kind`, `$(body.kind)`
+/// Finds constants of the field `path` that were probably meant as expressions, such as `body.kind`, `$(body.kind)`
 /// and `{{ .body.kind }}`.
-pub(super) fn find(at: &str, field: &Field, scope: Scope) -> Vec<Finding> {
-    let own = [("value", &field.value), ("default", &field.default)];
-    let own = own
+pub(super) fn find(path: &str, field: &Field, scope: Scope) -> Vec<Finding> {
+    let plain = [("value", &field.value), ("default", &field.default)];
+    let plain = plain
         .into_iter()
         .filter_map(|(part, text)| Some((part.to_owned(), text.as_ref()?)));
     let mapped = field.map.iter();
@@ -20,14 +20,14 @@ pub(super) fn find(at: &str, field: &Field, scope: Scope) -> Vec<Finding> {
     let finding = |(part, text): (String, &String)| {
         let expression = intended_expression(text, scope)?;
         Some(Finding {
-            field: format!("{at}.{part}"),
+            field: format!("{path}.{part}"),
             why: format!(
                 "is the text {text:?} itself, whatever the event has: to read it from the event, write `expression: {expression}`"
             ),
             fatal: false,
         })
     };
-    own.chain(mapped).filter_map(finding).collect()
+    plain.chain(mapped).filter_map(finding).collect()
 }
 
 /// Returns the expression that a constant in an Ingestor was probably meant to be.

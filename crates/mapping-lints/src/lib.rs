@@ -31,61 +31,61 @@ pub struct Finding {
 pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
     let spec = &ingestor.spec;
     let normalize = &spec.normalize;
-    let world = LintContext {
+    let context = LintContext {
         endpoint,
         normalize,
-        inside: spec.source.inside(),
+        cluster_source: spec.source.inside(),
     };
-    let mut found = Vec::new();
+    let mut findings = Vec::new();
     if let Some(text) = &spec.explode {
-        found.extend(world.lint_expression("explode", text, true));
-        found.extend(lint_explode(text));
+        findings.extend(context.lint_expression("explode", text, true));
+        findings.extend(lint_explode(text));
     }
     let scope = match spec.explode {
         Some(_) => Scope::REQUEST.with(Variable::Item),
         None => Scope::REQUEST,
     };
-    for (name, field) in fields(normalize) {
-        found.extend(constants::find(&format!("normalize.{name}"), field, scope));
-        let required = ["category", "severity", "eventType"].contains(&name.as_str());
+    for (name, field) in normalize_fields(normalize) {
+        findings.extend(constants::find(&format!("normalize.{name}"), field, scope));
+        let is_required = ["category", "severity", "eventType"].contains(&name.as_str());
         if let Some(text) = &field.expression {
-            let is_needed = required && field.default.is_none();
-            let at = format!("normalize.{name}.expression");
-            found.extend(world.lint_expression(&at, text, is_needed));
+            let is_needed = is_required && field.default.is_none();
+            let path = format!("normalize.{name}.expression");
+            findings.extend(context.lint_expression(&path, text, is_needed));
         }
     }
     for (index, filter) in spec.filters.iter().enumerate() {
-        let at = format!("filters[{index}].keepIf");
-        found.extend(world.lint_expression(&at, &filter.keep_if, false));
+        let path = format!("filters[{index}].keepIf");
+        findings.extend(context.lint_expression(&path, &filter.keep_if, false));
     }
     for (index, text) in spec.dedup.fields.iter().enumerate() {
-        let at = format!("dedup.fields[{index}]");
+        let path = format!("dedup.fields[{index}]");
         // A field of the Observation is written without `why_event_field_absent`.
         match text.strip_prefix("details.") {
             Some(detail) if normalize.details.contains_key(detail) => {}
-            Some(detail) => found.push(Finding {
-                field: at,
+            Some(detail) => findings.push(Finding {
+                field: path,
                 why: unknown_detail(detail),
                 fatal: false,
             }),
-            None => found.extend(world.lint_expression(&at, text, false)),
+            None => findings.extend(context.lint_expression(&path, text, false)),
         }
     }
-    found.extend(lint_vocabulary("severity", &normalize.severity, |word| {
+    findings.extend(lint_vocabulary("severity", &normalize.severity, |word| {
         vocabulary::severity(word).is_some()
     }));
-    found.extend(lint_vocabulary("category", &normalize.category, |word| {
+    findings.extend(lint_vocabulary("category", &normalize.category, |word| {
         vocabulary::category(word).is_some()
     }));
     if let Some(endpoint) = endpoint {
-        found.extend(senders::find(endpoint));
+        findings.extend(senders::find(endpoint));
     }
-    found.dedup();
-    found
+    findings.dedup();
+    findings
 }
 
 /// Returns the fields of an Ingestor's `normalize`, each with its path below `normalize`.
-fn fields(normalize: &Normalize) -> Vec<(String, &Field)> {
+fn normalize_fields(normalize: &Normalize) -> Vec<(String, &Field)> {
     let resource = normalize.resource.iter().flat_map(|resource| {
         [
             ("resource.apiVersion", resource.api_version.as_ref()),
@@ -94,7 +94,7 @@ fn fields(normalize: &Normalize) -> Vec<(String, &Field)> {
             ("resource.name", resource.name.as_ref()),
         ]
     });
-    let own = [
+    let top_level = [
         ("source", normalize.source.as_ref()),
         ("category", Some(&normalize.category)),
         ("severity", Some(&normalize.severity)),
@@ -102,7 +102,7 @@ fn fields(normalize: &Normalize) -> Vec<(String, &Field)> {
         ("detectedAt", normalize.detected_at.as_ref()),
         ("ended", normalize.ended.as_ref()),
     ];
-    let named = own.into_iter().chain(resource);
+    let named = top_level.into_iter().chain(resource);
     let named = named.filter_map(|(name, field)| Some((name.to_owned(), field?)));
     let details = normalize.details.iter();
     let details = details.map(|(name, field)| (format!("details.{name}"), field));
@@ -113,13 +113,13 @@ struct LintContext<'a> {
     endpoint: Option<&'a Endpoint>,
     normalize: &'a Normalize,
     /// Source inside the cluster, if the Ingestor has one instead of an endpoint.
-    inside: Option<Inside<'a>>,
+    cluster_source: Option<Inside<'a>>,
 }
 
 impl LintContext<'_> {
     /// Returns a finding for each part of an expression that reads something that no event has. `is_needed`:
     /// without the expression's result, no event becomes an Observation.
-    fn lint_expression(&self, at: &str, text: &str, is_needed: bool) -> Vec<Finding> {
+    fn lint_expression(&self, path: &str, text: &str, is_needed: bool) -> Vec<Finding> {
         let scope = Scope::REQUEST.with(Variable::Item).with(Variable::Event);
         // One that doesn't compile has its own error.
         let program = Program::compile(text, scope).ok();
@@ -127,7 +127,7 @@ impl LintContext<'_> {
         lookups
             .filter_map(|lookup| {
                 Some(Finding {
-                    field: at.to_owned(),
+                    field: path.to_owned(),
                     why: self.why_absent(&lookup)?,
                     fatal: is_needed && lookup.needed,
                 })
@@ -141,14 +141,14 @@ impl LintContext<'_> {
         match lookup.variable {
             Variable::Headers | Variable::HeaderValues => self.why_header_absent(name),
             Variable::Body => {
-                if let Some(source) = self.inside {
+                if let Some(source) = self.cluster_source {
                     return source.lacks_field(name);
                 }
                 let types = &self.endpoint?.content_types;
-                let texts = types
-                    .iter()
-                    .all(|one| !media::is_json(one) && one != "application/x-www-form-urlencoded");
-                texts.then(|| {
+                let is_text = types.iter().all(|media_type| {
+                    !media::is_json(media_type) && media_type != "application/x-www-form-urlencoded"
+                });
+                is_text.then(|| {
                     format!(
                         "the body is a text where contentTypes is {}: {}",
                         types.join(", "),
@@ -178,28 +178,35 @@ impl LintContext<'_> {
             ));
         }
         let Some(endpoint) = self.endpoint else {
-            return self.inside?.lacks_header(name);
+            return self.cluster_source?.lacks_header(name);
         };
-        let hidden = endpoint.hidden.iter().any(|hidden| hidden.as_str() == name);
-        hidden.then(|| {
+        let is_hidden = endpoint
+            .hidden
+            .iter()
+            .any(|is_hidden| is_hidden.as_str() == name);
+        is_hidden.then(|| {
             format!("the header {name} carries a credential, and is not stored with the event")
         })
     }
 
     fn why_event_field_absent(&self, lookup: &Lookup, name: &str) -> Option<String> {
         let inner = lookup.path.get(1);
-        let odd = |canonical: fn(&str) -> Option<&'static str>| {
+        let why_never_equal = |canonical: fn(&str) -> Option<&'static str>| {
             let mut compared = lookup.compared.iter().map(|word| &**word);
             let word = compared.find(|word| canonical(word) != Some(*word))?;
-            let meant = canonical(word).map(|word| format!(": write '{word}'"));
+            let hint = canonical(word).map(|word| format!(": write '{word}'"));
             Some(format!(
                 "event.{name} is never '{word}'{}",
-                meant.unwrap_or_default()
+                hint.unwrap_or_default()
             ))
         };
         match name {
-            "severity" => odd(|word| vocabulary::severity(word).map(vocabulary::severity_word)),
-            "category" => odd(|word| vocabulary::category(word).map(vocabulary::category_word)),
+            "severity" => {
+                why_never_equal(|word| vocabulary::severity(word).map(vocabulary::severity_word))
+            }
+            "category" => {
+                why_never_equal(|word| vocabulary::category(word).map(vocabulary::category_word))
+            }
             "resource" if self.normalize.resource.is_none() => {
                 Some("normalize makes no resource, so that no event has one".to_owned())
             }
@@ -219,14 +226,14 @@ impl LintContext<'_> {
 
 /// Returns advice for the author of an expression on how to get a field out of a body that is text.
 fn advice_for_text_body(types: &[String], name: &str) -> String {
-    if types.iter().any(|one| one.starts_with("multipart/")) {
+    if types.iter().any(|media| media.starts_with("multipart/")) {
         return format!(
             r#"the field {name} of a form is body.split('name="{name}"')[1].split('\r\n\r\n')[1].split('\r\n--')[0]"#
         );
     }
     if types
         .iter()
-        .any(|one| one.ends_with("/xml") || one.ends_with("+xml"))
+        .any(|media| media.ends_with("/xml") || media.ends_with("+xml"))
     {
         return format!("the element {name} is body.split('<{name}>')[1].split('</{name}>')[0]");
     }
@@ -243,18 +250,19 @@ fn lint_vocabulary(name: &str, field: &Field, is_known: fn(&str) -> bool) -> Vec
     let program = field.expression.as_deref();
     let scope = Scope::REQUEST.with(Variable::Item);
     let program = program.and_then(|text| Program::compile(text, scope).ok());
-    let Some((texts, all)) = program.map(|program| program.outcomes()) else {
+    let Some((texts, is_exhaustive)) = program.map(|program| program.outcomes()) else {
         return Vec::new();
     };
-    let is_read =
+    let is_valid =
         |text: &str| field.map.contains_key(text) || vocabulary::is_blank(text) || is_known(text);
-    let none = all && field.default.is_none() && !texts.iter().any(|text| is_read(text));
-    let wrong = texts.iter().filter(|text| !is_read(text));
-    wrong
+    let is_never_valid =
+        is_exhaustive && field.default.is_none() && !texts.iter().any(|text| is_valid(text));
+    let invalid = texts.iter().filter(|text| !is_valid(text));
+    invalid
         .map(|text| Finding {
             field: format!("normalize.{name}.expression"),
             why: format!("it can give '{text}', which is no {name} that is known"),
-            fatal: none,
+            fatal: is_never_valid,
         })
         .collect()
 }

@@ -9,7 +9,7 @@ use verify::{Descriptor, Provider, SCHEMES};
 
 /// Headers that can't identify a delivery, because they name the hook, shop or repository and so are the same in
 /// many deliveries. Headers with the kind of event are missing here: the `auth` schemes declare them.
-const SAME_EACH_TIME: [&str; 12] = [
+const CONSTANT_HEADERS: [&str; 12] = [
     "x-amz-sns-topic-arn",
     "x-github-hook-id",
     "x-github-hook-installation-target-id",
@@ -25,12 +25,12 @@ const SAME_EACH_TIME: [&str; 12] = [
 ];
 
 pub(super) fn find(endpoint: &Endpoint) -> Vec<Finding> {
-    let mut found = lint_media_types(endpoint);
-    found.extend(lint_method(endpoint));
-    found.extend(lint_handshake(endpoint));
-    found.extend(lint_response_status(endpoint));
-    found.extend(lint_idempotency_header(endpoint));
-    found
+    let mut findings = lint_media_types(endpoint);
+    findings.extend(lint_method(endpoint));
+    findings.extend(lint_handshake(endpoint));
+    findings.extend(lint_response_status(endpoint));
+    findings.extend(lint_idempotency_header(endpoint));
+    findings
 }
 
 /// Returns the webhook providers whose requests the endpoint's `auth` entries verify. An entry that isn't made for
@@ -43,16 +43,18 @@ fn providers(endpoint: &Endpoint) -> Vec<Provider> {
 
 /// Returns a finding for each provider whose media types the endpoint refuses.
 fn lint_media_types(endpoint: &Endpoint) -> Vec<Finding> {
-    let is_refused = |one: &Provider| !one.sends.iter().any(|sent| endpoint.accepts(sent));
+    let is_refused =
+        |provider: &Provider| !provider.sends.iter().any(|sent| endpoint.accepts(sent));
     let mut refused = providers(endpoint);
     refused.retain(is_refused);
-    let fatal = refused.len() == endpoint.auth.len() && refused.iter().all(|one| one.always);
-    let finding = |one: &Provider| Finding {
+    let fatal =
+        refused.len() == endpoint.auth.len() && refused.iter().all(|provider| provider.always);
+    let finding = |provider: &Provider| Finding {
         field: "source.webhook.contentTypes".to_owned(),
         why: format!(
             "{} sends {}, which gets 415 here: add it",
-            one.name,
-            one.sends.join(" or ")
+            provider.name,
+            provider.sends.join(" or ")
         ),
         fatal,
     };
@@ -76,15 +78,16 @@ fn lint_handshake(endpoint: &Endpoint) -> Option<Finding> {
         template.is_some_and(|template| template.contains("{timestamp}"))
     };
     // These entries are not made for one provider, and may fit this one.
-    let any = |auth: &Auth| auth.hmac.is_some() || auth.mtls.is_some() || auth.none.is_some();
+    let is_generic =
+        |auth: &Auth| auth.hmac.is_some() || auth.mtls.is_some() || auth.none.is_some();
     let mut entries = endpoint.auth.iter();
-    let (fits, needs) = match endpoint.handshake? {
+    let (can_verify, why) = match endpoint.handshake? {
         Handshake::Slack => (
-            entries.any(|auth| auth.slack.is_some() || any(auth)),
+            entries.any(|auth| auth.slack.is_some() || is_generic(auth)),
             "Slack signs its question: `auth` needs an entry `slack`",
         ),
         Handshake::Github => (
-            entries.any(|auth| auth.github.is_some() || any(auth)),
+            entries.any(|auth| auth.github.is_some() || is_generic(auth)),
             "GitHub signs its ping: `auth` needs an entry `github`",
         ),
         Handshake::Zoom => (
@@ -99,9 +102,9 @@ fn lint_handshake(endpoint: &Endpoint) -> Option<Finding> {
         | Handshake::CloudEvents
         | Handshake::EventGrid => return None,
     };
-    (!fits).then(|| Finding {
+    (!can_verify).then(|| Finding {
         field: "source.webhook.handshake".to_owned(),
-        why: needs.to_owned(),
+        why: why.to_owned(),
         fatal: false,
     })
 }
@@ -120,9 +123,9 @@ fn lint_response_status(endpoint: &Endpoint) -> Option<Finding> {
 /// would be refused.
 fn lint_idempotency_header(endpoint: &Endpoint) -> Option<Finding> {
     let events = SCHEMES.iter().filter_map(|scheme| scheme.about.event);
-    let mut known = events.chain(SAME_EACH_TIME);
+    let mut constant = events.chain(CONSTANT_HEADERS);
     let name = &endpoint.replay.header;
-    known.any(|known| name == known).then(|| Finding {
+    constant.any(|constant| name == constant).then(|| Finding {
         field: "source.webhook.idempotency.header".to_owned(),
         why: format!("many deliveries have the same {name}: it names none of them"),
         fatal: true,

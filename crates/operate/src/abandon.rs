@@ -25,7 +25,7 @@ use resources::status::{self, Target};
 /// Time for which a gateway must have been missing before the user can give up the events in its journal. In the
 /// first five minutes ([`WRITTEN`]), cores may still write into the statuses of Ingestors how many events wait in
 /// that gateway, which would undo the command.
-const MISSING_AT_LEAST: Duration = WRITTEN.saturating_mul(2);
+const MIN_MISSING_TIME: Duration = WRITTEN.saturating_mul(2);
 
 /// Maximum number of attempts to change an Ingestor's status that somebody else writes at the same time.
 const MAX_ATTEMPTS: usize = 10;
@@ -53,7 +53,7 @@ enum Error {
     },
     #[error(
         "gateway {gateway} has been silent only since {since}: it may still come back. Try again when that is {} minutes ago",
-        MISSING_AT_LEAST.as_secs() / 60
+        MIN_MISSING_TIME.as_secs() / 60
     )]
     TooSoon { gateway: String, since: String },
     #[error(
@@ -75,7 +75,7 @@ fn missing_hint(missing: &[Missing]) -> String {
     if missing.is_empty() {
         return String::new();
     }
-    let names: Vec<_> = missing.iter().map(|one| one.gateway.as_str()).collect();
+    let names: Vec<_> = missing.iter().map(|entry| entry.gateway.as_str()).collect();
     format!("; these are: {}", names.join(", "))
 }
 
@@ -85,16 +85,16 @@ pub async fn run(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let client = connection::connect(args.kubeconfig.as_deref(), environment).await?;
-    let all = ingestors_with_waiting_events(&client).await?;
-    require_long_missing(&client, &args.gateway, &all).await?;
-    let (mut events, mut count) = (0_i64, 0_u32);
-    for ingestor in all {
+    let ingestors = ingestors_with_waiting_events(&client).await?;
+    require_long_missing(&client, &args.gateway, &ingestors).await?;
+    let (mut total_events, mut ingestor_count) = (0_i64, 0_u32);
+    for ingestor in ingestors {
         let given_up = give_up(&client, ingestor, &args.gateway).await?;
         let Some((ingestor, given_up)) = given_up else {
             continue;
         };
-        events = events.saturating_add(given_up);
-        count += 1;
+        total_events = total_events.saturating_add(given_up);
+        ingestor_count += 1;
         let name = format!(
             "{}/{}",
             ingestor.namespace().unwrap_or_default(),
@@ -110,7 +110,7 @@ pub async fn run(
     }
     writeln!(
         streams.out,
-        "gave up {events} accepted events of {count} Ingestors that waited in gateway {}",
+        "gave up {total_events} accepted events of {ingestor_count} Ingestors that waited in gateway {}",
         args.gateway
     )?;
     Ok(Exit::Success)
@@ -119,44 +119,52 @@ pub async fn run(
 /// Returns the Ingestors whose status lists events that wait in gateways.
 async fn ingestors_with_waiting_events(client: &Client) -> Result<Vec<Ingestor>, ApiFailure> {
     let path = Ingestor::url_path(&(), None);
-    let waits = |object: &Value| {
+    let parse_if_waiting = |object: &Value| {
         let waiting = object.pointer("/status/waiting")?.as_array()?;
         // One that can't be read is of another release, which told of no gateway.
         (!waiting.is_empty()).then(|| serde_json::from_value(object.clone()).ok())?
     };
-    list(client, "ingestors of all namespaces", &path, waits).await
+    list(
+        client,
+        "ingestors of all namespaces",
+        &path,
+        parse_if_waiting,
+    )
+    .await
 }
 
 /// Returns the gateways that don't answer although accepted events wait in them.
-pub(super) async fn missing(client: &Client) -> Result<Vec<Missing>, ApiFailure> {
-    let all = ingestors_with_waiting_events(client).await?;
-    Ok(ingestor::missing(statuses(&all)))
+pub(super) async fn missing_gateways(client: &Client) -> Result<Vec<Missing>, ApiFailure> {
+    let ingestors = ingestors_with_waiting_events(client).await?;
+    Ok(ingestor::missing(statuses(&ingestors)))
 }
 
-fn statuses(all: &[Ingestor]) -> impl Iterator<Item = &IngestorStatus> {
-    all.iter().filter_map(|one| one.status.as_ref())
+fn statuses(ingestors: &[Ingestor]) -> impl Iterator<Item = &IngestorStatus> {
+    ingestors
+        .iter()
+        .filter_map(|ingestor| ingestor.status.as_ref())
 }
 
 async fn require_long_missing(
     client: &Client,
     gateway: &str,
-    all: &[Ingestor],
+    ingestors: &[Ingestor],
 ) -> Result<(), Error> {
-    let missing = ingestor::missing(statuses(all));
-    let Some(found) = missing.iter().find(|one| one.gateway == gateway) else {
+    let missing = ingestor::missing(statuses(ingestors));
+    let Some(entry) = missing.iter().find(|one| one.gateway == gateway) else {
         let gateway = gateway.to_owned();
         return Err(Error::NotMissing { gateway, missing });
     };
     // The fleet uses the API server's clock, from which this machine's may differ.
     let now = date::ask(client, &SystemClock).await.ok_or(Error::NoTime)?;
-    let since: Option<Timestamp> = found.since.parse().ok();
-    let gone = since.map_or(0, |since| {
+    let since: Option<Timestamp> = entry.since.parse().ok();
+    let missing_millis = since.map_or(0, |since| {
         now.server.0.saturating_sub(since.as_millisecond())
     });
-    if u128::try_from(gone).unwrap_or(0) < MISSING_AT_LEAST.as_millis() {
+    if u128::try_from(missing_millis).unwrap_or(0) < MIN_MISSING_TIME.as_millis() {
         return Err(Error::TooSoon {
             gateway: gateway.to_owned(),
-            since: found.since.clone(),
+            since: entry.since.clone(),
         });
     }
     Ok(())
@@ -169,17 +177,17 @@ async fn give_up(
     mut ingestor: Ingestor,
     gateway: &str,
 ) -> Result<Option<(Ingestor, i64)>, Failure> {
-    let mut tries = 0;
+    let mut attempts = 0;
     loop {
         let status = ingestor.status.clone().unwrap_or_default();
-        let is_lost = |one: &Waiting| one.gateway == gateway && one.missing_since.is_some();
-        let (lost, left): (Vec<_>, Vec<_>) = status.waiting.into_iter().partition(is_lost);
+        let is_lost = |entry: &Waiting| entry.gateway == gateway && entry.missing_since.is_some();
+        let (lost, remaining): (Vec<_>, Vec<_>) = status.waiting.into_iter().partition(is_lost);
         if lost.is_empty() {
             return Ok(None);
         }
         let events = lost
             .iter()
-            .map(|one| one.events)
+            .map(|entry| entry.events)
             .fold(0, i64::saturating_add);
         let backlog = status.backlog.unwrap_or(0).saturating_sub(events).max(0);
         let (namespace, name) = (
@@ -192,15 +200,15 @@ async fn give_up(
             namespace: namespace.clone(),
             name: name.clone(),
         };
-        tries += 1;
-        match status::abandon(client, &target, &left, backlog).await {
+        attempts += 1;
+        match status::abandon(client, &target, &remaining, backlog).await {
             Ok(_) => return Ok(Some((ingestor, events))),
-            Err(failure) if failure.cause.code() == Some(409) && tries < MAX_ATTEMPTS => {
+            Err(failure) if failure.cause.code() == Some(409) && attempts < MAX_ATTEMPTS => {
                 let api: kube::Api<Ingestor> = kube::Api::namespaced(client.clone(), &namespace);
-                let Some(now) = api.get_opt(&name).await? else {
+                let Some(latest) = api.get_opt(&name).await? else {
                     return Ok(None);
                 };
-                ingestor = now;
+                ingestor = latest;
             }
             // It is gone, and its events with it.
             Err(failure) if failure.cause.code() == Some(404) => return Ok(None),

@@ -39,7 +39,7 @@ pub(super) fn selector(components: &str) -> String {
 }
 
 /// Returns the running Pods that the Helm chart has made for these components in a namespace.
-pub(super) async fn running(
+pub(super) async fn list_running(
     client: &Client,
     namespace: &str,
     components: &str,
@@ -55,13 +55,13 @@ fn parse_pod(namespace: &str, pod: &Value) -> Option<AdminPod> {
     let name = pod.pointer("/metadata/name")?.as_str()?;
     let address = pod.pointer("/status/podIP")?.as_str()?;
     // A terminating Pod's answers no longer matter, and a pending one doesn't answer yet.
-    let ends = pod.pointer("/metadata/deletionTimestamp").is_some();
-    if ends || pod.pointer("/status/phase")?.as_str()? != "Running" {
+    let is_terminating = pod.pointer("/metadata/deletionTimestamp").is_some();
+    if is_terminating || pod.pointer("/status/phase")?.as_str()? != "Running" {
         return None;
     }
     let containers = pod.pointer("/spec/containers")?.as_array()?.iter();
     let mut ports = containers
-        .filter_map(|it| it.get("ports")?.as_array())
+        .filter_map(|container| container.get("ports")?.as_array())
         .flatten();
     let port = ports.find(|port| port.get("name").and_then(Value::as_str) == Some(ADMIN_PORT))?;
     Some(AdminPod {
@@ -102,8 +102,8 @@ impl AdminPod {
         path: &str,
     ) -> Result<Bytes, Failure> {
         let object = format!("pods/proxy {}/{}", self.namespace, self.name);
-        let asked = cluster::get_raw(client, object.clone(), self.proxy_path(path));
-        if let Ok(answer) = tokio::time::timeout(PROXY_TIMEOUT, asked).await {
+        let request = cluster::get_raw(client, object.clone(), self.proxy_path(path));
+        if let Ok(answer) = tokio::time::timeout(PROXY_TIMEOUT, request).await {
             return answer;
         }
         Err(Failure {

@@ -64,40 +64,40 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let named = args.remediation.split_once('/');
-    let Some((namespace, name)) = named.filter(|(_, name)| !name.contains('/')) else {
+    let parts = args.remediation.split_once('/');
+    let Some((namespace, name)) = parts.filter(|(_, name)| !name.contains('/')) else {
         return Err(Failure::usage(Error::Name(args.remediation.clone())));
     };
     let client = connection::connect(args.kubeconfig.as_deref(), environment).await?;
-    let one: ZenAgentRemediation = call::get(&client, Some(namespace), name).await?;
+    let remediation: ZenAgentRemediation = call::get(&client, Some(namespace), name).await?;
     let decision = match (args.deny, args.undo) {
         (true, _) => Decision::Deny,
         (_, true) => Decision::Undo,
         _ => Decision::Approve,
     };
-    let plan = plan_to_decide(&args.remediation, &one, decision)?;
-    print_plan(&one, decision, streams)?;
-    let word = format!("{decision:?}");
-    if !args.yes && !confirm(&word, streams)? {
+    let plan = plan_to_decide(&args.remediation, &remediation, decision)?;
+    print_plan(&remediation, decision, streams)?;
+    let decision_name = format!("{decision:?}");
+    if !args.yes && !confirm(&decision_name, streams)? {
         writeln!(streams.out, "nothing is decided")?;
         return Ok(Exit::Failure);
     }
-    let by = current_user(&client).await?;
-    let approval = json!({ "decision": word, "plan": plan, "by": by });
+    let user = current_user(&client).await?;
+    let approval = json!({ "decision": decision_name, "plan": plan, "by": user });
     let path = ZenAgentRemediation::url_path(&(), Some(namespace));
-    let write = async |approval: &Value| {
+    let write_approval = async |approval: &Value| {
         let patch = json!({
-            "metadata": { "uid": one.metadata.uid }, "spec": { "approval": approval },
+            "metadata": { "uid": remediation.metadata.uid }, "spec": { "approval": approval },
         });
         let object = format!("remediation {}", args.remediation);
         cluster::merge_patch(&client, object, format!("{path}/{name}"), &patch).await
     };
     // The same decision again would change nothing, so that nobody would carry it out.
-    if serde_json::to_value(&one.spec.approval)? == approval {
-        write(&Value::Null).await?;
+    if serde_json::to_value(&remediation.spec.approval)? == approval {
+        write_approval(&Value::Null).await?;
     }
-    let written = write(&approval).await?;
-    let generation = written
+    let patched = write_approval(&approval).await?;
+    let generation = patched
         .pointer("/metadata/generation")
         .and_then(Value::as_i64);
     await_outcome(&client, (namespace, name), (decision, generation), streams).await
@@ -107,10 +107,10 @@ pub async fn run(
 /// doesn't allow the decision.
 fn plan_to_decide(
     name: &str,
-    one: &ZenAgentRemediation,
+    remediation: &ZenAgentRemediation,
     decision: Decision,
 ) -> Result<String, Error> {
-    let status = one.status.clone().unwrap_or_default();
+    let status = remediation.status.clone().unwrap_or_default();
     let (phase, why) = (status.phase, condition_suffix(&status));
     let name = name.to_owned();
     let is_allowed = match decision {
@@ -140,14 +140,17 @@ fn condition_suffix(status: &RemediationStatus) -> String {
 }
 
 fn print_plan(
-    one: &ZenAgentRemediation,
+    remediation: &ZenAgentRemediation,
     decision: Decision,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let (spec, status) = (&one.spec, one.status.clone().unwrap_or_default());
+    let (spec, status) = (
+        &remediation.spec,
+        remediation.status.clone().unwrap_or_default(),
+    );
     let target = &spec.target;
-    let elsewhere = target.namespace.as_ref();
-    let elsewhere = elsewhere.map(|name| format!(" in namespace {name}"));
+    let in_namespace = target.namespace.as_ref();
+    let in_namespace = in_namespace.map(|name| format!(" in namespace {name}"));
     let verb = match (&spec.action.delete, &spec.action.restart) {
         (Some(_), _) => "deletes",
         (_, Some(_)) => "restarts",
@@ -156,10 +159,10 @@ fn print_plan(
     writeln!(
         streams.out,
         "{} {verb} {}/{}{}",
-        one.metadata.name.as_deref().unwrap_or_default(),
+        remediation.metadata.name.as_deref().unwrap_or_default(),
         target.kind,
         target.name,
-        elsewhere.unwrap_or_default(),
+        in_namespace.unwrap_or_default(),
     )?;
     let changes: Vec<String> = status.changes.iter().map(ToString::to_string).collect();
     for change in &changes {
@@ -167,21 +170,21 @@ fn print_plan(
     }
     // Whoever decides may read the patch, but not always the object.
     let is_hidden = changes.iter().any(|change| change.contains('…'));
-    if is_hidden && let Ok(Some(patch)) = remedy::plan::patch(one) {
+    if is_hidden && let Ok(Some(patch)) = remedy::plan::patch(remediation) {
         writeln!(
             streams.out,
             "… is text that may be secret. The patch is {patch}"
         )?;
     }
     if decision == Decision::Undo {
-        let what = "This restores the former values, except where somebody has changed them since.";
-        writeln!(streams.out, "{what}")?;
+        let note = "This restores the former values, except where somebody has changed them since.";
+        writeln!(streams.out, "{note}")?;
     }
     Ok(())
 }
 
-fn confirm(word: &str, streams: &mut Streams<'_>) -> Result<bool, Failure> {
-    write!(streams.out, "{word}? [y/N] ")?;
+fn confirm(question: &str, streams: &mut Streams<'_>) -> Result<bool, Failure> {
+    write!(streams.out, "{question}? [y/N] ")?;
     streams.out.flush()?;
     let mut line = String::new();
     BufReader::new(&mut *streams.input).read_line(&mut line)?;
@@ -210,14 +213,14 @@ async fn await_outcome(
     (decision, generation): (Decision, Option<i64>),
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let mut last = String::new();
+    let mut last_condition = String::new();
     for _ in 0..MAX_POLLS {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let one: ZenAgentRemediation = call::get(client, Some(namespace), name).await?;
-        let status = one.status.unwrap_or_default();
+        let remediation: ZenAgentRemediation = call::get(client, Some(namespace), name).await?;
+        let status = remediation.status.unwrap_or_default();
         let is_running = status.phase == Some(Phase::Running);
         if status.observed_generation < generation || is_running {
-            last = condition_suffix(&status);
+            last_condition = condition_suffix(&status);
             continue;
         }
         let phase = status.phase.map_or("", Phase::as_str);
@@ -231,7 +234,7 @@ async fn await_outcome(
     }
     writeln!(
         streams.out,
-        "It continues{last}\nkubectl -n {namespace} get zarem {name} --watch"
+        "It continues{last_condition}\nkubectl -n {namespace} get zarem {name} --watch"
     )?;
     Ok(Exit::Success)
 }

@@ -43,7 +43,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 const RENEW_AFTER: Duration = Duration::from_hours(LEAF_DAYS as u64 * 24 * 2 / 3);
 
 /// How long open connections to `/livez`, `/readyz` and `/metrics` may take when the process ends.
-const GRACE: Duration = Duration::from_secs(1);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
 /// The arguments of `zen-fabric certify`.
 #[derive(clap::Args, Debug)]
@@ -129,7 +129,7 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     match &args.command {
         Command::Ca(args) => run_ca(args, environment, streams).await,
-        Command::Peer(args) => peer(args, streams).await,
+        Command::Peer(args) => run_peer(args, streams).await,
     }
 }
 
@@ -141,16 +141,16 @@ async fn run_ca(
     let create = || Authority::create(Some(SystemClock.now())).map(|(_, pair)| pair);
     let Some(name) = &args.secret else {
         let dir = args.out.clone().unwrap_or_default();
-        let done = ensure_ca_in_files(&dir, create)?;
-        writeln!(streams.out, "{}: {done}", dir.display())?;
+        let outcome = ensure_ca_in_files(&dir, create)?;
+        writeln!(streams.out, "{}: {outcome}", dir.display())?;
         return Ok(Exit::Success);
     };
     let client = connection::connect(args.kubeconfig.as_deref(), environment).await?;
     let namespace = args.namespace.as_deref();
     let namespace = namespace.or_else(|| command::variable(environment, "ZEN_FABRIC_NAMESPACE"));
     let namespace = namespace.map_or_else(|| Config::default().fleet.namespace, str::to_owned);
-    let done = ensure_ca_in_secret(client, &namespace, name, &args.fleet, create).await?;
-    writeln!(streams.out, "secret {namespace}/{name}: {done}")?;
+    let outcome = ensure_ca_in_secret(client, &namespace, name, &args.fleet, create).await?;
+    writeln!(streams.out, "secret {namespace}/{name}: {outcome}")?;
     Ok(Exit::Success)
 }
 
@@ -180,10 +180,11 @@ async fn ensure_ca_in_secret(
     create: impl FnOnce() -> Result<Pair, ca::Error>,
 ) -> Result<&'static str, Failure> {
     let object = format!("secret {namespace}/{name}");
-    let all = format!("/api/v1/namespaces/{namespace}/secrets");
-    let stored =
-        async || cluster::get_optional(&client, object.clone(), format!("{all}/{name}")).await;
-    if let Some(secret) = stored().await? {
+    let collection = format!("/api/v1/namespaces/{namespace}/secrets");
+    let get_secret = async || {
+        cluster::get_optional(&client, object.clone(), format!("{collection}/{name}")).await
+    };
+    if let Some(secret) = get_secret().await? {
         return check_existing_ca(&object, secret);
     }
     let pair = create()?;
@@ -192,10 +193,10 @@ async fn ensure_ca_in_secret(
         "metadata": { "name": name, "labels": { "zen.io/fleet": fleet } },
         "stringData": { "tls.crt": pair.certificate, "tls.key": *pair.key },
     });
-    match cluster::create(&client, object.clone(), all.clone(), &secret).await {
+    match cluster::create(&client, object.clone(), collection.clone(), &secret).await {
         Ok(_) => Ok(CREATED),
         // Another one was quicker: its authority is as good.
-        Err(failure) if failure.cause.code() == Some(409) => match stored().await? {
+        Err(failure) if failure.cause.code() == Some(409) => match get_secret().await? {
             Some(secret) => check_existing_ca(&object, secret),
             None => Err(failure.into()),
         },
@@ -222,7 +223,7 @@ fn check_existing_ca(object: &str, secret: Value) -> Result<&'static str, Failur
     Ok(ALREADY_EXISTS)
 }
 
-async fn peer(args: &Peer, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
+async fn run_peer(args: &Peer, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let role = match args.role {
         PeerRole::Core => Role::Core,
         PeerRole::Gateway => Role::Gateway,
@@ -230,11 +231,11 @@ async fn peer(args: &Peer, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let identity =
         PeerIdentity::new(&args.fleet, role, args.pod_name.as_deref()).map_err(Failure::usage)?;
     // Before the authority is read: one that is replaced meanwhile then counts as new.
-    let known = ca_digest(&args.ca);
+    let signer_digest = ca_digest(&args.ca);
     issue(args, &identity)?;
     writeln!(streams.out, "{}: {identity}", args.out.display())?;
     if args.watch {
-        keep_renewing(args, &identity, known, streams).await?;
+        keep_renewing(args, &identity, signer_digest, streams).await?;
     }
     Ok(Exit::Success)
 }
@@ -259,7 +260,7 @@ fn ca_digest(dir: &Path) -> Option<[u8; 32]> {
 async fn keep_renewing(
     args: &Peer,
     identity: &PeerIdentity,
-    mut known: Option<[u8; 32]>,
+    mut signer_digest: Option<[u8; 32]>,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     let readiness = Readiness::new();
@@ -280,16 +281,16 @@ async fn keep_renewing(
     let renewing = async {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            let (now, found) = (SystemClock.instant(), ca_digest(&args.ca));
+            let (now, current_digest) = (SystemClock.instant(), ca_digest(&args.ca));
             let is_due = now.duration_since(issued_at) >= RENEW_AFTER;
-            if !is_due && (found.is_none() || found == known) {
+            if !is_due && (current_digest.is_none() || current_digest == signer_digest) {
                 continue;
             }
             match issue(args, identity) {
                 Ok(()) => {
                     info!(%identity, "made a new certificate");
                     gate.open();
-                    (issued_at, known) = (now, found);
+                    (issued_at, signer_digest) = (now, current_digest);
                 }
                 Err(failure) => {
                     let why: &dyn std::error::Error = &failure;
@@ -307,7 +308,7 @@ async fn keep_renewing(
         _ = signals.next() => {}
         () = renewing => {}
     }
-    tasks.stop(GRACE).await.ok();
+    tasks.stop(SHUTDOWN_GRACE).await.ok();
     Ok(())
 }
 

@@ -34,9 +34,9 @@ use ops::kube::fence::{POLICY, missing};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Shortest time that the leader gets to renew its Lease, whatever `--timeout` says: it does so every 2 s.
-const RENEWED_WITHIN: Duration = Duration::from_secs(5);
+const MIN_LEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
-const METRICS: &str = "/metrics";
+const METRICS_PATH: &str = "/metrics";
 
 /// The arguments of `zen-fabric check`.
 #[derive(clap::Args, Debug)]
@@ -95,7 +95,7 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let until = SystemClock.instant() + args.timeout;
+    let deadline = SystemClock.instant() + args.timeout;
     let (findings, notes, healthy) = loop {
         // Only the notes of the last look are printed.
         let mut notes = Vec::new();
@@ -107,7 +107,7 @@ pub async fn run(
         };
         let findings = run_checks(args, environment, &mut quiet).await?;
         let healthy = findings.iter().all(|finding| finding.ok);
-        if healthy || SystemClock.instant() >= until {
+        if healthy || SystemClock.instant() >= deadline {
             break (findings, notes, healthy);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -115,8 +115,8 @@ pub async fn run(
     streams.err.write_all(&notes)?;
     match args.output {
         Format::Json => {
-            let all = serde_json::json!({ "healthy": healthy, "findings": findings });
-            streams.print_json(&all)?;
+            let result = serde_json::json!({ "healthy": healthy, "findings": findings });
+            streams.print_json(&result)?;
         }
         Format::Text => {
             for Finding { ok, text } in &findings {
@@ -139,15 +139,15 @@ async fn run_checks(
     let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
     let fleet_client =
         FleetClient::connect(args.kubeconfig.as_deref(), namespace, name, environment).await?;
-    let patience = args.timeout.max(RENEWED_WITHIN);
-    let mut findings = check_fleet(&fleet_client, patience, streams).await?;
-    findings.extend(incoming::services(&fleet_client).await);
+    let lease_timeout = args.timeout.max(MIN_LEASE_TIMEOUT);
+    let mut findings = check_fleet(&fleet_client, lease_timeout, streams).await?;
+    findings.extend(incoming::check_services(&fleet_client).await);
     let FleetClient { client, names } = &fleet_client;
     for note in grants::cross_namespace_notes(client, &names.namespace).await {
         writeln!(streams.err, "note: {note}")?;
     }
     // A user who may not read Ingestors has got a note already.
-    findings.extend(incoming::endpoints(client).await.unwrap_or_default());
+    findings.extend(incoming::check_endpoints(client).await.unwrap_or_default());
     findings.extend(check_namespace_annotations(client).await);
     findings.extend(check_processes(args, environment, &fleet_client, streams).await?);
     Ok(findings)
@@ -164,7 +164,7 @@ async fn check_processes(
     let http = client::Client::new(None)?;
     let mut findings = Vec::new();
     for url in &args.metrics_url {
-        let answer = admin_pods::get(&http, url, METRICS).await;
+        let answer = admin_pods::get(&http, url, METRICS_PATH).await;
         findings.extend(metrics::check(url, answer, args.certificates));
     }
     let FleetClient { client, names } = fleet_client;
@@ -174,17 +174,17 @@ async fn check_processes(
     let runs_in_cluster =
         choose_access(args.kubeconfig.as_deref(), environment) == Some(ClusterAccess::Pod);
     // A fleet that somebody has installed in another way has none of these Pods.
-    let running = admin_pods::running(client, &names.namespace, "core,gateway").await;
-    let running = running.unwrap_or_default();
-    let asked = running.iter().map(|process| async {
+    let pods = admin_pods::list_running(client, &names.namespace, "core,gateway").await;
+    let pods = pods.unwrap_or_default();
+    let requests = pods.iter().map(|pod| async {
         if runs_in_cluster {
-            admin_pods::get(&http, &process.url(), METRICS).await
+            admin_pods::get(&http, &pod.url(), METRICS_PATH).await
         } else {
-            let answer = process.get_via_proxy(client, METRICS).await;
+            let answer = pod.get_via_proxy(client, METRICS_PATH).await;
             answer.map_err(|failure| failure.to_string())
         }
     });
-    let answers = join_all(asked).await;
+    let answers = join_all(requests).await;
     // Some API servers reach no Pod, and some users may not ask for it: no fault of the fleet.
     if !runs_in_cluster
         && let Some(Err(why)) = answers.first()
@@ -196,32 +196,32 @@ async fn check_processes(
         )?;
         return Ok(findings);
     }
-    for (process, answer) in running.iter().zip(answers) {
-        findings.extend(metrics::check(&process.name, answer, args.certificates));
+    for (pod, answer) in pods.iter().zip(answers) {
+        findings.extend(metrics::check(&pod.name, answer, args.certificates));
     }
     Ok(findings)
 }
 
 /// Checks the health of a fleet by what the API server knows of it: the leader, the Pods, the owners of buckets and
-/// missing gateways. `patience` is how long the leader may take to renew its Lease.
+/// missing gateways. `lease_timeout` is how long the leader may take to renew its Lease.
 pub(super) async fn check_fleet(
     fleet_client: &FleetClient,
-    patience: Duration,
+    lease_timeout: Duration,
     streams: &mut Streams<'_>,
 ) -> Result<Vec<Finding>, Failure> {
-    let mut findings = vec![check_leader(fleet_client, patience).await?];
+    let mut findings = vec![check_leader(fleet_client, lease_timeout).await?];
     findings.extend(release::check_rollouts(fleet_client).await);
     // A user who may not read Ingestors is told so below.
-    if let Ok(missing) = abandon::missing(&fleet_client.client).await {
+    if let Ok(missing) = abandon::missing_gateways(&fleet_client.client).await {
         findings.extend(check_missing_gateways(&missing));
     }
     match fleet_client.read(streams).await {
-        Ok(found) => findings.extend(check_members(&found)),
+        Ok(fleet) => findings.extend(check_members(&fleet)),
         Err(error) => findings.push(Finding::failed(Failure::from(error).in_one_line())),
     }
-    if let Some(there) = fleet_client.has_policy(POLICY).await {
+    if let Some(exists) = fleet_client.has_policy(POLICY).await {
         findings.push(finding(
-            there,
+            exists,
             format!("the admission policy {POLICY} is in force"),
             missing(),
         ));
@@ -231,26 +231,26 @@ pub(super) async fn check_fleet(
 
 /// Checks whether there is a leader: the Lease must be renewed within `timeout`, whatever clocks say.
 async fn check_leader(fleet_client: &FleetClient, timeout: Duration) -> Result<Finding, Failure> {
-    let Some((holder, first)) = fleet_client.leader().await? else {
+    let Some((holder, first_version)) = fleet_client.leader().await? else {
         return Ok(Finding::failed(
             "the fleet has no leader: no core runs, or none reaches the API server",
         ));
     };
-    let renewed = async {
+    let renewal = async {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             match fleet_client.leader().await? {
-                Some((_, version)) if version == first => {}
+                Some((_, version)) if version == first_version => {}
                 Some((holder, _)) => return Ok::<_, Failure>(Some(holder)),
                 None => return Ok(None),
             }
         }
     };
-    let leads = match tokio::time::timeout(timeout, renewed).await {
-        Ok(renewed) => renewed?,
+    let leader = match tokio::time::timeout(timeout, renewal).await {
+        Ok(renewal) => renewal?,
         Err(_elapsed) => None,
     };
-    Ok(match leads {
+    Ok(match leader {
         Some(holder) => Finding::passed(format!("{holder} leads")),
         None => Finding::failed(format!(
             "the leader {holder} hasn't renewed its Lease for {timeout:?}: check the logs of the cores"
@@ -302,18 +302,22 @@ pub(super) async fn why_statuses_may_be_stale(
     fleet_client: &FleetClient,
     streams: &mut Streams<'_>,
 ) -> Result<Option<String>, Failure> {
-    let mut found = check_leader(fleet_client, RENEWED_WITHIN).await?;
-    if found.ok {
-        found = check_bucket_owners(&fleet_client.read(streams).await?.map);
+    let mut finding = check_leader(fleet_client, MIN_LEASE_TIMEOUT).await?;
+    if finding.ok {
+        finding = check_bucket_owners(&fleet_client.read(streams).await?.map);
     }
-    Ok((!found.ok).then_some(found.text))
+    Ok((!finding.ok).then_some(finding.text))
 }
 
 /// Checks whether each bucket has an owner that is alive.
 fn check_bucket_owners(map: &ShardMapSpec) -> Finding {
     let buckets = usize::from(map.buckets);
-    let lives = |grant: &Grant| map.state(&grant.owner).is_some_and(MemberState::lives);
-    let owned = map.grants.values().filter(|grant| lives(grant)).count();
+    let has_live_owner = |grant: &Grant| map.state(&grant.owner).is_some_and(MemberState::lives);
+    let owned = map
+        .grants
+        .values()
+        .filter(|grant| has_live_owner(grant))
+        .count();
     finding(
         owned == buckets,
         format!("all {buckets} buckets have a running core"),
@@ -327,7 +331,7 @@ fn check_bucket_owners(map: &ShardMapSpec) -> Finding {
 /// Checks the `ShardMap` and the cores' Leases.
 fn check_members(fleet: &Fleet) -> Vec<Finding> {
     let map = &fleet.map;
-    let away: Vec<String> = map
+    let inactive: Vec<String> = map
         .members
         .iter()
         // The dead stay in the map for a while. What they had is owned by others, or told above.
@@ -352,12 +356,12 @@ fn check_members(fleet: &Fleet) -> Vec<Finding> {
             ),
         ),
         finding(
-            away.is_empty() && active > 0,
+            inactive.is_empty() && active > 0,
             format!("{active} cores are active"),
-            if away.is_empty() {
+            if inactive.is_empty() {
                 "no core is active".to_owned()
             } else {
-                away.join(", ")
+                inactive.join(", ")
             },
         ),
         finding(

@@ -58,7 +58,7 @@ struct Selection {
     #[arg(short = 'l', long, value_name = "LABELS", value_parser = NonEmpty::new())]
     selector: Option<String>,
     /// Only Observations of these severities, such as low,info
-    #[arg(long, value_name = "SEVERITY", value_delimiter = ',', value_parser = severity)]
+    #[arg(long, value_name = "SEVERITY", value_delimiter = ',', value_parser = parse_severity)]
     severity: Vec<Severity>,
     /// Count the Observations, and remove nothing
     #[arg(long, conflicts_with = "yes")]
@@ -87,7 +87,7 @@ fn parse_age(text: &str) -> Result<Duration, String> {
     age.ok_or_else(|| "write days, hours, minutes and seconds such as 30d, 12h or 1d12h".to_owned())
 }
 
-fn severity(text: &str) -> Result<Severity, String> {
+fn parse_severity(text: &str) -> Result<Severity, String> {
     serde_json::from_value(text.into())
         .map_err(|_unknown| "write critical, high, medium, low or info".to_owned())
 }
@@ -96,7 +96,7 @@ fn severity(text: &str) -> Result<Severity, String> {
 #[derive(Debug, Default)]
 struct NamespaceMatches {
     count: u64,
-    first: Vec<String>,
+    first_names: Vec<String>,
 }
 
 pub async fn run(
@@ -104,22 +104,26 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let Command::Observations(selected) = &args.what;
-    let client = connection::connect(selected.kubeconfig.as_deref(), environment).await?;
+    let Command::Observations(selection) = &args.what;
+    let client = connection::connect(selection.kubeconfig.as_deref(), environment).await?;
     let observations = Observations::new(client);
-    if !selected.yes {
-        let found = selected.count(&observations).await?;
-        let count: u64 = found.values().map(|found| found.count).sum();
-        for (namespace, found) in &found {
-            let more = if found.count > MAX_LISTED as u64 {
+    if !selection.yes {
+        let matches = selection.count(&observations).await?;
+        let count: u64 = matches.values().map(|matches| matches.count).sum();
+        for (namespace, matches) in &matches {
+            let more = if matches.count > MAX_LISTED as u64 {
                 ", …"
             } else {
                 ""
             };
-            let names = found.first.join(", ");
-            writeln!(streams.out, "{namespace}: {} ({names}{more})", found.count)?;
+            let names = matches.first_names.join(", ");
+            writeln!(
+                streams.out,
+                "{namespace}: {} ({names}{more})",
+                matches.count
+            )?;
         }
-        if selected.dry_run || count == 0 {
+        if selection.dry_run || count == 0 {
             writeln!(streams.out, "{count} Observations would be removed")?;
             return Ok(Exit::Success);
         }
@@ -135,7 +139,7 @@ pub async fn run(
             return Ok(Exit::Failure);
         }
     }
-    let removed = selected.remove(&observations, streams).await?;
+    let removed = selection.remove(&observations, streams).await?;
     writeln!(streams.out, "removed {removed} Observations")?;
     Ok(Exit::Success)
 }
@@ -144,7 +148,7 @@ impl Selection {
     async fn list_page(
         &self,
         observations: &Observations,
-        next: Option<&str>,
+        continue_token: Option<&str>,
     ) -> Result<Page, ApiFailure> {
         let mut query = String::new();
         if let Some(labels) = &self.selector {
@@ -152,21 +156,21 @@ impl Selection {
             query.push_str(&escape_query(labels));
         }
         // A field selector knows no "or", so it names what is to stay.
-        let all = ["critical", "high", "medium", "low", "info"];
-        let others = all.iter().filter(|name| {
+        let severities = ["critical", "high", "medium", "low", "info"];
+        let excluded = severities.iter().filter(|name| {
             !self.severity.is_empty()
-                && severity(name).is_ok_and(|severity| !self.severity.contains(&severity))
+                && parse_severity(name).is_ok_and(|severity| !self.severity.contains(&severity))
         });
-        let others: Vec<_> = others
+        let excluded: Vec<_> = excluded
             .map(|name| format!("spec.severity!={name}"))
             .collect();
-        if !others.is_empty() {
+        if !excluded.is_empty() {
             query.push_str("&fieldSelector=");
-            query.push_str(&escape_query(&others.join(",")));
+            query.push_str(&escape_query(&excluded.join(",")));
         }
         let namespace = self.namespace.as_deref();
         observations
-            .selected(namespace, &query, PAGE_SIZE, next)
+            .selected(namespace, &query, PAGE_SIZE, continue_token)
             .await
     }
 
@@ -183,7 +187,7 @@ impl Selection {
         &self,
         observations: &Observations,
     ) -> Result<BTreeMap<String, NamespaceMatches>, Failure> {
-        let mut all: BTreeMap<String, NamespaceMatches> = BTreeMap::new();
+        let mut by_namespace: BTreeMap<String, NamespaceMatches> = BTreeMap::new();
         let mut next = None;
         loop {
             let page = self.list_page(observations, next.as_deref()).await?;
@@ -191,15 +195,15 @@ impl Selection {
             next = page.next().map(str::to_owned);
             for object in page.items.iter().filter(|object| self.selects(object, now)) {
                 let meta = &object.metadata;
-                let found = all.entry(meta.namespace.clone().unwrap_or_default());
-                let found = found.or_default();
-                found.count += 1;
-                if found.first.len() < MAX_LISTED {
-                    found.first.extend(meta.name.clone());
+                let matches = by_namespace.entry(meta.namespace.clone().unwrap_or_default());
+                let matches = matches.or_default();
+                matches.count += 1;
+                if matches.first_names.len() < MAX_LISTED {
+                    matches.first_names.extend(meta.name.clone());
                 }
             }
             if next.is_none() {
-                return Ok(all);
+                return Ok(by_namespace);
             }
         }
     }

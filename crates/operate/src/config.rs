@@ -18,7 +18,7 @@ pub fn run(
 ) -> Result<Exit, Failure> {
     let loaded = Loaded::of(environment, &args.flags).map_err(Failure::usage)?;
     let effective = loaded.effective();
-    let width = |of: fn(&config::Effective) -> usize| effective.iter().map(of).max();
+    let width = |length: fn(&config::Effective) -> usize| effective.iter().map(length).max();
     let name = width(|value| value.name.len()).unwrap_or_default();
     let value = width(|value| value.value.len()).unwrap_or_default();
     for setting in &effective {

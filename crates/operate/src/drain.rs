@@ -62,7 +62,7 @@ pub async fn run(
         Action::Drain => "/fleet/drain",
         Action::Undrain => "/fleet/undrain",
     };
-    let before = owned_buckets(&status, &args.pod);
+    let buckets_before = owned_buckets(&status, &args.pod);
     replica.post(path).await?;
     if action == Action::Drain {
         wait_until_drained(args, &replica).await?;
@@ -78,7 +78,7 @@ pub async fn run(
     }
     writeln!(
         streams.out,
-        "{} has moved its {before} buckets to other cores, and gets no work until `zen-fabric undrain {}`",
+        "{} has moved its {buckets_before} buckets to other cores, and gets no work until `zen-fabric undrain {}`",
         args.pod, args.pod
     )?;
     Ok(Exit::Success)
@@ -87,7 +87,7 @@ pub async fn run(
 /// Returns the core that runs in the Pod `args.pod`, if it answers.
 async fn find_replica(args: &Args, dirs: &[PathBuf]) -> Result<(Replica, Status), Failure> {
     let mut others = Vec::new();
-    for answer in replicas::answering(&args.replica_flags, dirs).await? {
+    for answer in replicas::core_statuses(&args.replica_flags, dirs).await? {
         if answer.1.pod == args.pod {
             return Ok(answer);
         }

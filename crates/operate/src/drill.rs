@@ -191,14 +191,14 @@ fn parse_timeout(text: &str) -> Result<Duration, String> {
     duration_between(text, Duration::from_secs(1), Duration::from_mins(30))
 }
 
-/// Reads a duration from the command line, which must be from `least` to `most`. A drill is limited, because its
+/// Reads a duration from the command line, which must be from `min` to `max`. A drill is limited, because its
 /// events are kept in memory.
-fn duration_between(text: &str, least: Duration, most: Duration) -> Result<Duration, String> {
-    let found = duration(text)?;
-    if (least..=most).contains(&found) {
-        Ok(found)
+fn duration_between(text: &str, min: Duration, max: Duration) -> Result<Duration, String> {
+    let parsed = duration(text)?;
+    if (min..=max).contains(&parsed) {
+        Ok(parsed)
     } else {
-        Err(format!("want {least:?} to {most:?}"))
+        Err(format!("want {min:?} to {max:?}"))
     }
 }
 
@@ -231,9 +231,9 @@ async fn drill(
     let names = &fleet_client.names;
     let drill = Drill {
         args,
-        run: format!("drill-{}", Uuid::new_v4().simple()),
+        run_id: format!("drill-{}", Uuid::new_v4().simple()),
         secret: SecretString::from(Uuid::new_v4().to_string()),
-        events: args.events_namespace.as_deref().unwrap_or(&names.namespace),
+        events_namespace: args.events_namespace.as_deref().unwrap_or(&names.namespace),
         fleet: format!("{}/{}", names.namespace, names.release),
     };
     let pods = Pods {
@@ -267,10 +267,10 @@ fn progress(streams: &mut Streams<'_>, text: &str) -> Result<(), Failure> {
 /// Parts that each drill uses, whether it evicts a Pod or drains a region.
 struct Drill<'a> {
     args: &'a Args,
-    run: String,
+    run_id: String,
     secret: SecretString,
     /// Namespace of the drill's Ingestor.
-    events: &'a str,
+    events_namespace: &'a str,
     /// Namespace and name of the fleet, as `namespace/name`.
     fleet: String,
 }
@@ -280,11 +280,17 @@ impl Drill<'_> {
     /// Observations. `regions` are the regions that may store these events.
     fn fixture(&self, client: Client, regions: &[&str]) -> Fixture {
         let regions = regions.iter().map(|&region| region.to_owned()).collect();
-        Fixture::new(client, self.events, &self.run, self.secret.clone(), regions)
+        Fixture::new(
+            client,
+            self.events_namespace,
+            &self.run_id,
+            self.secret.clone(),
+            regions,
+        )
     }
 
     /// Returns the URL to which the drill sends events, and prints it.
-    fn address(&self, endpoint: &str, streams: &mut Streams<'_>) -> Result<Uri, Failure> {
+    fn announce_endpoint(&self, endpoint: &str, streams: &mut Streams<'_>) -> Result<Uri, Failure> {
         let (url, rate) = (
             endpoint_url(self.args.url.as_ref(), endpoint)?,
             self.args.rate,
@@ -319,19 +325,19 @@ impl Drill<'_> {
     fn limits(&self) -> Limits {
         let args = self.args;
         // Where an outage was accepted, only what was asked for is a limit.
-        let strict = !args.accept_outage;
+        let is_strict = !args.accept_outage;
         Limits {
-            refused: args.max_refused.or_else(|| strict.then_some(0)),
-            gap: args
+            max_refused: args.max_refused.or_else(|| is_strict.then_some(0)),
+            max_gap: args
                 .max_gap
-                .or_else(|| strict.then_some(Duration::from_secs(5))),
-            wait: args
+                .or_else(|| is_strict.then_some(Duration::from_secs(5))),
+            max_wait: args
                 .max_wait
-                .or_else(|| strict.then_some(Duration::from_secs(30))),
+                .or_else(|| is_strict.then_some(Duration::from_secs(30))),
         }
     }
 
-    fn template(&self, endpoint: &Uri) -> Template {
+    fn request_template(&self, endpoint: &Uri) -> Template {
         Template {
             method: Method::POST,
             uri: endpoint.clone(),
@@ -356,13 +362,13 @@ fn endpoint_url(public_url: Option<&Uri>, endpoint: &str) -> Result<Uri, Failure
     if !is_http || public_url.authority().is_none() || public_url.query().is_some() {
         return Err(Error::Url(public_url.to_string()).into());
     }
-    let before = public_url.to_string();
-    Ok(format!("{}{}", before.trim_end_matches('/'), endpoint.path()).parse()?)
+    let base = public_url.to_string();
+    Ok(format!("{}{}", base.trim_end_matches('/'), endpoint.path()).parse()?)
 }
 
 /// Removes the objects that the drill has created for its test events, also after an error or a signal. If some
 /// can't be removed, the user is told, but the drill doesn't fail for that.
-async fn clean(
+async fn clean_up(
     fixture: &Fixture,
     signals: &mut Signals,
     streams: &mut Streams<'_>,

@@ -139,11 +139,11 @@ async fn replay(
     let mut exit = Exit::Success;
     for id in ids {
         match client.replay(id, force).await {
-            Ok(done) => writeln!(
+            Ok(replayed) => writeln!(
                 streams.out,
                 "{id} is reprocessed as record {} with event id {}",
-                done.record,
-                one_line(&done.event_id)
+                replayed.record,
+                one_line(&replayed.event_id)
             )?,
             // A letter that can't be replayed doesn't stop the others.
             Err(process::Error::Refused { detail, .. }) => {

@@ -110,7 +110,7 @@ impl Fleet {
         outlook(&self.map, &self.leases)
     }
 
-    pub(super) fn diff(
+    pub(super) fn diff_owners(
         &self,
         before: &BTreeMap<Bucket, Holder>,
         after: &BTreeMap<Bucket, Holder>,
@@ -161,7 +161,7 @@ impl FleetClient {
         let client = connection::connect(kubeconfig, environment).await?;
         let fleet = Config::default().fleet;
         let setting = |flag: Option<&str>, variable, default: &str| {
-            checked_name(
+            validated_name(
                 flag.or_else(|| non_empty_variable(environment, variable))
                     .unwrap_or(default),
             )
@@ -180,7 +180,7 @@ impl FleetClient {
         let (namespace, name) = (&*names.namespace, &*names.release);
         let uri = format!("{}/{name}", ShardMap::url_path(&(), Some(namespace)));
         let object = format!("shardmap {namespace}/{name}");
-        let stored = get(client, object, uri).await.map_err(|source| {
+        let shard_map = get(client, object, uri).await.map_err(|source| {
             if source.cause.code() == Some(404) {
                 let (namespace, name) = (namespace.to_owned(), name.to_owned());
                 Error::NoMap {
@@ -192,7 +192,7 @@ impl FleetClient {
                 Error::from(source)
             }
         })?;
-        let map = text::read(stored.get("spec").unwrap_or(&Value::Null))?;
+        let map = text::read(shard_map.get("spec").unwrap_or(&Value::Null))?;
         // Both are optional: without Leases the replicas' builds are unknown, and without Ingestors
         // how much work each bucket is.
         let mut note = |what, failure: &Failure| {
@@ -231,10 +231,16 @@ impl FleetClient {
     pub(crate) async fn has_policy(&self, name: &str) -> Option<bool> {
         let client = &self.client;
         for kind in fence::KINDS {
-            let all = fence::collection(kind);
+            let collection = fence::collection(kind);
             // An API server that doesn't know the kind answers 404 to the list as well.
-            list(client, kind, &all, |_| Some(())).await.ok()?;
-            match get(client, format!("{kind} {name}"), format!("{all}/{name}")).await {
+            list(client, kind, &collection, |_| Some(())).await.ok()?;
+            match get(
+                client,
+                format!("{kind} {name}"),
+                format!("{collection}/{name}"),
+            )
+            .await
+            {
                 Ok(_) => {}
                 Err(failure) => return (failure.cause.code() == Some(404)).then_some(false),
             }
@@ -249,7 +255,7 @@ pub(super) async fn find_bucket(
     key: &str,
     cluster: Option<&FleetClient>,
 ) -> Result<BucketLookup, Error> {
-    let found = |uid: Option<String>, bucket| BucketLookup {
+    let lookup = |uid: Option<String>, bucket| BucketLookup {
         key: key.to_owned(),
         uid,
         bucket,
@@ -257,7 +263,7 @@ pub(super) async fn find_bucket(
     if !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_digit()) {
         let number = key.parse().ok().filter(|n| *n < BUCKETS);
         let number = number.ok_or_else(|| Error::NotAKey(key.to_owned()))?;
-        return Ok(found(None, Bucket(number)));
+        return Ok(lookup(None, Bucket(number)));
     }
     let uid = match key.split_once('/') {
         Some((namespace, ingestor)) => ingestor_uid(cluster, key, namespace, ingestor).await?,
@@ -266,7 +272,7 @@ pub(super) async fn find_bucket(
             .to_string(),
     };
     let bucket = Bucket::of(&IngestorUid(uid.as_str().into()));
-    Ok(found(Some(uid), bucket))
+    Ok(lookup(Some(uid), bucket))
 }
 
 async fn ingestor_uid(
@@ -280,7 +286,7 @@ async fn ingestor_uid(
             key: key.to_owned(),
         });
     };
-    let (namespace, ingestor) = (checked_name(namespace)?, checked_name(ingestor)?);
+    let (namespace, ingestor) = (validated_name(namespace)?, validated_name(ingestor)?);
     let uri = format!("{}/{ingestor}", Ingestor::url_path(&(), Some(&namespace)));
     let object = get(client, format!("ingestor {key}"), uri).await?;
     Ok(uid_of(&object).unwrap_or_default().to_owned())
@@ -288,7 +294,7 @@ async fn ingestor_uid(
 
 /// Reads a ShardMap from a file, or from standard input for `-`.
 pub(super) fn read_file(path: &Path, streams: &mut Streams<'_>) -> Result<Fleet, Error> {
-    let unread = |source| Error::File {
+    let unreadable = |source| Error::File {
         path: path.to_owned(),
         source,
     };
@@ -298,13 +304,13 @@ pub(super) fn read_file(path: &Path, streams: &mut Streams<'_>) -> Result<Fleet,
     };
     let mut text = String::new();
     // A longer text can't be a map.
-    let most = u64::try_from(2 * text::MOST_BYTES).unwrap_or(u64::MAX);
+    let max_bytes = u64::try_from(2 * text::MOST_BYTES).unwrap_or(u64::MAX);
     let read = if path == Path::new("-") {
-        streams.input.take(most).read_to_string(&mut text)
+        streams.input.take(max_bytes).read_to_string(&mut text)
     } else {
-        fs::File::open(path).and_then(|file| file.take(most).read_to_string(&mut text))
+        fs::File::open(path).and_then(|file| file.take(max_bytes).read_to_string(&mut text))
     };
-    read.map_err(unread)?;
+    read.map_err(unreadable)?;
     let object: Value =
         serde_saphyr::from_str(&text).map_err(|error| not_a_map(Box::from(error.to_string())))?;
     if object.get("kind").and_then(Value::as_str) != Some("ShardMap") {
@@ -319,9 +325,9 @@ pub(super) fn read_file(path: &Path, streams: &mut Streams<'_>) -> Result<Fleet,
 }
 
 /// Checks that `text` is safe as a name in a URL's path.
-fn checked_name(text: &str) -> Result<String, Error> {
-    let plain = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
-    if !text.is_empty() && text.len() <= 253 && text.bytes().all(plain) {
+fn validated_name(text: &str) -> Result<String, Error> {
+    let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
+    if !text.is_empty() && text.len() <= 253 && text.bytes().all(is_allowed) {
         Ok(text.to_owned())
     } else {
         Err(Error::Name(text.to_owned()))
@@ -339,14 +345,14 @@ async fn ingestor_uids(client: &Client) -> Result<Vec<IngestorUid>, Failure> {
 async fn member_leases(client: &Client, names: &FleetNames) -> Result<Vec<MemberRecord>, Failure> {
     let path = Lease::url_path(&(), Some(&names.namespace));
     let object = format!("leases {}/{}-member-*", names.namespace, names.release);
-    let member = |object: &Value| {
-        let of = names.lease(object.pointer("/metadata/name")?.as_str()?)?;
-        match wire::decode(&of, object).record {
-            Record::Member(record) if matches!(of, Object::Member(_)) => Some(record),
+    let parse_member = |object: &Value| {
+        let lease = names.lease(object.pointer("/metadata/name")?.as_str()?)?;
+        match wire::decode(&lease, object).record {
+            Record::Member(record) if matches!(lease, Object::Member(_)) => Some(record),
             Record::Member(_) | Record::Leader(_) | Record::Map(_) | Record::Malformed(_) => None,
         }
     };
-    list(client, &object, &path, member).await
+    list(client, &object, &path, parse_member).await
 }
 
 fn uid_of(object: &Value) -> Option<&str> {

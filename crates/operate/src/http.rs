@@ -107,9 +107,9 @@ impl Client {
         Self::build_pool(usize::MAX, identity, ca_file)
     }
 
-    /// Creates a client that keeps at most `idle` unused connections to each host.
+    /// Creates a client that keeps at most `max_idle` unused connections to each host.
     fn build_pool(
-        idle: usize,
+        max_idle: usize,
         identity: Option<&SecretString>,
         ca_file: Option<&Path>,
     ) -> Result<Self, TrustError> {
@@ -143,7 +143,7 @@ impl Client {
         Ok(Self(
             Pool::builder(TokioExecutor::new())
                 .pool_timer(TokioTimer::new())
-                .pool_max_idle_per_host(idle)
+                .pool_max_idle_per_host(max_idle)
                 .build(connector),
         ))
     }

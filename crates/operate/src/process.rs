@@ -47,8 +47,8 @@ pub struct Client {
 
 impl Client {
     pub fn new(data_dir: &Path, url: Option<&str>) -> Result<Self, Error> {
-        let (token, found) = Token::read(data_dir)?;
-        let base = url.map_or(found, str::to_owned);
+        let (token, stored_url) = Token::read(data_dir)?;
+        let base = url.map_or(stored_url, str::to_owned);
         Ok(Self {
             http: client::Client::new(None)?,
             base: base.trim_end_matches('/').to_owned(),

@@ -81,7 +81,7 @@ impl DrainMarker {
         format!("/api/v1/namespaces/{}/configmaps", self.namespace)
     }
 
-    fn object(&self) -> String {
+    fn object_name(&self) -> String {
         format!("configmap {}/{}", self.namespace, self.name)
     }
 
@@ -95,7 +95,14 @@ impl DrainMarker {
                 "about": "While this object is here, the region is drained: its gateways forward events to other regions. `zen-fabric region undrain` removes it.",
             },
         });
-        match cluster::create(&self.client, self.object(), self.collection_path(), &body).await {
+        match cluster::create(
+            &self.client,
+            self.object_name(),
+            self.collection_path(),
+            &body,
+        )
+        .await
+        {
             Ok(_) => Ok(true),
             Err(failure) if failure.cause.code() == Some(409) => Ok(false),
             Err(failure) => Err(failure),
@@ -106,8 +113,8 @@ impl DrainMarker {
     /// Older events may still wait in the region.
     pub(super) async fn exists(&self) -> Result<bool, ApiFailure> {
         let uri = format!("{}/{}", self.collection_path(), self.name);
-        let found = cluster::get_optional(&self.client, self.object(), uri).await?;
-        Ok(found.is_some())
+        let marker = cluster::get_optional(&self.client, self.object_name(), uri).await?;
+        Ok(marker.is_some())
     }
 
     /// Ends the drain of the region, and returns a sentence about what that has changed.
@@ -115,7 +122,7 @@ impl DrainMarker {
         if matches!(self.exists().await, Ok(false)) {
             return Ok(format!(
                 "the region isn't drained: there is no {}. --namespace and --fleet name another fleet",
-                self.object()
+                self.object_name()
             ));
         }
         self.remove().await?;
@@ -125,7 +132,7 @@ impl DrainMarker {
     /// Deletes the `ConfigMap` that drains the region, if it is there.
     pub(super) async fn remove(&self) -> Result<(), ApiFailure> {
         let uri = format!("{}/{}", self.collection_path(), self.name);
-        cluster::delete(&self.client, self.object(), uri).await
+        cluster::delete(&self.client, self.object_name(), uri).await
     }
 }
 
@@ -138,8 +145,8 @@ pub async fn run(
         Command::Status(args) => gateways::status(args, environment, streams).await,
         Command::Drain(args) => drain::run(args, environment, streams).await,
         Command::Undrain(flags) => {
-            let mark = DrainMarker::for_fleet(&flags.connect(environment).await?);
-            let message = mark.undrain().await?;
+            let marker = DrainMarker::for_fleet(&flags.connect(environment).await?);
+            let message = marker.undrain().await?;
             writeln!(streams.out, "{message}")?;
             Ok(Exit::Success)
         }

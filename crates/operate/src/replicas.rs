@@ -83,10 +83,10 @@ impl ReplicaFlags {
     /// Returns the data directories of the cores that run on this machine.
     pub(super) fn dirs(&self, environment: &Environment) -> Result<Vec<PathBuf>, Failure> {
         let dir = data_dir(self.data_dir.as_deref(), environment)?;
-        let below = fs::read_dir(dir.join(config::CORES_DIR))
+        let entries = fs::read_dir(dir.join(config::CORES_DIR))
             .into_iter()
             .flatten();
-        let mut dirs: Vec<PathBuf> = below
+        let mut dirs: Vec<PathBuf> = entries
             .filter_map(|entry| Some(entry.ok()?.path()))
             .filter(|path| path.join(URL_FILE).exists())
             .collect();
@@ -122,39 +122,39 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Asks all cores for their status, and returns those that answer: at least one.
-pub(super) async fn answering(
+pub(super) async fn core_statuses(
     flags: &ReplicaFlags,
     dirs: &[PathBuf],
 ) -> Result<Vec<(Replica, Status)>, Failure> {
-    let mut asked = Vec::new();
+    let mut replicas = Vec::new();
     if flags.admin_url.is_empty() {
         for dir in dirs {
             if let Ok(url) = fs::read_to_string(dir.join(URL_FILE)) {
-                asked.push(Replica::new(url.trim(), dir)?);
+                replicas.push(Replica::new(url.trim(), dir)?);
             }
         }
     } else {
         let dir = dirs.first().cloned().unwrap_or_default();
         for url in &flags.admin_url {
-            asked.push(Replica::new(url, &dir)?);
+            replicas.push(Replica::new(url, &dir)?);
         }
     }
     // All are asked at once, so that a stopped replica holds up no other.
-    let asking = asked.into_iter().map(|replica| async {
+    let requests = replicas.into_iter().map(|replica| async {
         let status = tokio::time::timeout(STATUS_TIMEOUT, replica.status()).await;
         let url = replica.url.clone();
         let status = status.unwrap_or_else(|_elapsed| Err(Error::Timeout { url }));
         (replica, status)
     });
     let mut answers = Vec::new();
-    let mut last = None;
-    for (replica, status) in join_all(asking).await {
+    let mut last_error = None;
+    for (replica, status) in join_all(requests).await {
         match status {
             Ok(status) => answers.push((replica, status)),
-            Err(error) => last = Some(error),
+            Err(error) => last_error = Some(error),
         }
     }
-    match (answers.is_empty(), last) {
+    match (answers.is_empty(), last_error) {
         (false, _) => Ok(answers),
         (true, Some(error)) => Err(error.into()),
         (true, None) => Err(Error::None(dirs.first().cloned().unwrap_or_default()).into()),
@@ -163,7 +163,10 @@ pub(super) async fn answering(
 
 /// Returns the status of the first gateway that answers; `None`: none does. The URLs come from the flag
 /// `--admin-url` or, without it, from the data directories `dirs`, where running cores store them.
-pub(super) async fn gateway(flags: &ReplicaFlags, dirs: &[PathBuf]) -> Option<gateway::Status> {
+pub(super) async fn gateway_status(
+    flags: &ReplicaFlags,
+    dirs: &[PathBuf],
+) -> Option<gateway::Status> {
     let found = dirs.iter().filter_map(|dir| {
         let url = fs::read_to_string(dir.join(URL_FILE)).ok()?;
         Some(url.trim().to_owned())

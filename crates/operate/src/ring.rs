@@ -94,7 +94,7 @@ pub async fn run(
     {
         let before = fleet::read_file(old, streams)?;
         let after = fleet::read_file(new, streams)?;
-        let diff = after.diff(&before.current_owners(), &after.current_owners());
+        let diff = after.diff_owners(&before.current_owners(), &after.current_owners());
         print::diff(&diff, args.output, streams)?;
         return Ok(Exit::Success);
     }
@@ -109,16 +109,16 @@ pub async fn run(
     match &args.command {
         Command::Show => print::show(&fleet, args.output, streams)?,
         Command::Explain { key } => {
-            let found = fleet::find_bucket(key, cluster.as_ref()).await?;
+            let lookup = fleet::find_bucket(key, cluster.as_ref()).await?;
             let wanted = fleet.wanted();
-            let place = assign(&wanted).remove(&found.bucket);
-            let standby = place.and_then(|place| place.standby);
-            let explained = explain(&fleet.outlook(), &wanted, found.bucket, standby);
+            let placement = assign(&wanted).remove(&lookup.bucket);
+            let standby = placement.and_then(|placement| placement.standby);
+            let explained = explain(&fleet.outlook(), &wanted, lookup.bucket, standby);
             let explained = match &fleet.loads {
                 Some(_) => explained,
                 None => explained.without_loads(),
             };
-            print::explanation(&found, &explained, args.output, streams)?;
+            print::explanation(&lookup, &explained, args.output, streams)?;
         }
         Command::Preview {
             without,
@@ -131,12 +131,12 @@ pub async fn run(
         }
         Command::Diff { old: Some(old), .. } => {
             let before = fleet::read_file(old, streams)?;
-            let diff = fleet.diff(&before.current_owners(), &fleet.current_owners());
+            let diff = fleet.diff_owners(&before.current_owners(), &fleet.current_owners());
             print::diff(&diff, args.output, streams)?;
         }
         Command::Diff { old: None, .. } => {
             let next = preview::owners(&assign(&fleet.wanted()));
-            let diff = fleet.diff(&fleet.current_owners(), &next);
+            let diff = fleet.diff_owners(&fleet.current_owners(), &next);
             print::diff(&diff, args.output, streams)?;
         }
     }

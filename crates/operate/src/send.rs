@@ -59,7 +59,7 @@ pub struct Args {
     ca_file: Option<PathBuf>,
 
     /// Signature scheme of the provider
-    #[arg(long, value_parser = sign::parser(), default_value = "none", help_heading = "Signature")]
+    #[arg(long, value_parser = sign::scheme_parser(), default_value = "none", help_heading = "Signature")]
     scheme: &'static Descriptor,
     /// The secret or key [env: `ZEN_SEND_SECRET`, which other users of the machine can't see]
     #[arg(long, conflicts_with = "secret_file", help_heading = "Signature")]
@@ -98,7 +98,7 @@ pub async fn run(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let body = read_body(&args.data, streams)?;
-    let secret = secret(args, environment)?;
+    let secret = read_secret(args, environment)?;
     let scheme = args
         .options
         .scheme(args.scheme, secret.as_ref())
@@ -135,7 +135,7 @@ fn checked_url(url: &Uri) -> Result<Uri, Failure> {
     Ok(url.clone())
 }
 
-fn secret(args: &Args, environment: &Environment) -> Result<Option<SecretString>, Failure> {
+fn read_secret(args: &Args, environment: &Environment) -> Result<Option<SecretString>, Failure> {
     if let Some(path) = &args.secret_file {
         let text = String::from_utf8(read_file(path)?)
             .map_err(|_not_text| Failure::from(format!("{} is not UTF-8", path.display())))?;

@@ -33,11 +33,11 @@ pub async fn run(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let dirs = args.replica_flags.dirs(environment)?;
-    let answers = match replicas::answering(&args.replica_flags, &dirs).await {
+    let answers = match replicas::core_statuses(&args.replica_flags, &dirs).await {
         Ok(answers) => answers,
         // A gateway knows nothing of the fleet, and something of itself.
         Err(failure) => {
-            let Some(gateway) = replicas::gateway(&args.replica_flags, &dirs).await else {
+            let Some(gateway) = replicas::gateway_status(&args.replica_flags, &dirs).await else {
                 return Err(failure);
             };
             match args.output {
@@ -101,15 +101,15 @@ fn print_fleet(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
         (Some(_) | None, _) => writeln!(out, "leader    none")?,
     }
     let owned: usize = members.iter().map(|member| member.buckets).sum();
-    let nobody = usize::from(*buckets).saturating_sub(owned);
+    let unowned = usize::from(*buckets).saturating_sub(owned);
     writeln!(
         out,
-        "map       version {version}: {owned} of {buckets} buckets owned, {nobody} by nobody, {moving} moving"
+        "map       version {version}: {owned} of {buckets} buckets owned, {unowned} by nobody, {moving} moving"
     )?;
     let backlog: u64 = members.iter().filter_map(|member| member.backlog).sum();
     let events = |missing: &Missing| u64::try_from(missing.events).unwrap_or(0);
-    let gone: u64 = missing.iter().map(events).sum();
-    writeln!(out, "backlog   {}", backlog.saturating_add(gone))?;
+    let missing_backlog: u64 = missing.iter().map(events).sum();
+    writeln!(out, "backlog   {}", backlog.saturating_add(missing_backlog))?;
     for Missing {
         gateway,
         since,
@@ -146,14 +146,14 @@ fn print_fleet(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
             table(head, sources.first.iter().map(follower_row))
         )?;
     }
-    let others = sources.count.saturating_sub(sources.first.len());
-    if others > 0 {
-        let named = if sources.first.is_empty() {
+    let unlisted = sources.count.saturating_sub(sources.first.len());
+    if unlisted > 0 {
+        let label = if sources.first.is_empty() {
             "\nsources by name".to_owned()
         } else {
-            format!("and {others} more")
+            format!("and {unlisted} more")
         };
-        writeln!(out, "{named}: `kubectl get ingestors -A`")?;
+        writeln!(out, "{label}: `kubectl get ingestors -A`")?;
     }
     Ok(())
 }
@@ -168,13 +168,13 @@ fn dash() -> String {
 }
 
 /// Returns the table row of an Ingestor that follows objects or logs of the cluster.
-fn follower_row(one: &Follower) -> [String; 4] {
-    let missed = one.last_gap.as_ref();
+fn follower_row(follower: &Follower) -> [String; 4] {
+    let last_gap = follower.last_gap.as_ref();
     [
-        format!("{}/{}", one.namespace, one.ingestor),
-        one.seen.to_string(),
-        one.behind_since.clone().unwrap_or_else(dash),
-        missed.map_or_else(dash, |gap| format!("{:?} until {}", gap.missed, gap.until)),
+        format!("{}/{}", follower.namespace, follower.ingestor),
+        follower.seen.to_string(),
+        follower.behind_since.clone().unwrap_or_else(dash),
+        last_gap.map_or_else(dash, |gap| format!("{:?} until {}", gap.missed, gap.until)),
     ]
 }
 

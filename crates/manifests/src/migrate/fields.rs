@@ -84,7 +84,7 @@ impl Fields {
         Self(object)
     }
 
-    fn find(&mut self, path: &str) -> Option<&mut Value> {
+    fn get_mut(&mut self, path: &str) -> Option<&mut Value> {
         self.0.pointer_mut(&format!("/{}", path.replace('.', "/")))
     }
 
@@ -103,7 +103,7 @@ impl Fields {
     }
 
     /// Adds a field to the object that is converted, one of Zen Watcher, or replaces it there.
-    pub(super) fn put(&mut self, name: &str, value: Value) {
+    pub(super) fn insert(&mut self, name: &str, value: Value) {
         if let Value::Object(fields) = &mut self.0 {
             fields.insert(name.to_owned(), value);
         }
@@ -112,45 +112,45 @@ impl Fields {
     /// Removes the field at a path of the Zen Watcher object, such as `informer.gvr.group` or `sources.0.name`, and
     /// returns its value.
     pub(super) fn take(&mut self, path: &str) -> Option<Value> {
-        let value = self.find(path)?.take();
+        let value = self.get_mut(path)?.take();
         (!is_empty_value(&value)).then_some(value)
     }
 
     /// Converts the value at a path of the old object, which comes from Zen Watcher, by the function `read`. If that
     /// succeeds, the field is removed from the object. Otherwise it stays, and the user is told that it has no
     /// counterpart in Zen Fabric.
-    pub(super) fn read<T>(
+    pub(super) fn take_with<T>(
         &mut self,
         path: &str,
-        read: impl FnOnce(&Value) -> Option<T>,
+        convert: impl FnOnce(&Value) -> Option<T>,
     ) -> Option<T> {
-        let value = self.find(path)?;
-        let found = read(value)?;
+        let value = self.get_mut(path)?;
+        let converted = convert(value)?;
         *value = Value::Null;
-        Some(found)
+        Some(converted)
     }
 
-    pub(super) fn text(&mut self, path: &str) -> Option<String> {
-        let text = self.read(path, |value| value.as_str().map(str::to_owned))?;
+    pub(super) fn take_text(&mut self, path: &str) -> Option<String> {
+        let text = self.take_with(path, |value| value.as_str().map(str::to_owned))?;
         (!text.is_empty()).then_some(text)
     }
 
-    pub(super) fn number(&mut self, path: &str) -> Option<f64> {
-        self.read(path, Value::as_f64)
+    pub(super) fn take_number(&mut self, path: &str) -> Option<f64> {
+        self.take_with(path, Value::as_f64)
     }
 
-    pub(super) fn flag(&mut self, path: &str) -> Option<bool> {
-        self.read(path, Value::as_bool)
+    pub(super) fn take_bool(&mut self, path: &str) -> Option<bool> {
+        self.take_with(path, Value::as_bool)
     }
 
     /// Removes a list of texts from the object that is converted, one of Zen Watcher, and returns the list. It is empty
     /// if the object has no such list.
-    pub(super) fn texts(&mut self, path: &str) -> Vec<String> {
+    pub(super) fn take_texts(&mut self, path: &str) -> Vec<String> {
         let texts = |value: &Value| {
             let items = value.as_array()?.iter();
             items.map(|item| item.as_str().map(str::to_owned)).collect()
         };
-        self.read(path, texts).unwrap_or_default()
+        self.take_with(path, texts).unwrap_or_default()
     }
 
     /// Returns the fields that the conversion has left in the object of Zen Watcher, because they have no counterpart
@@ -166,18 +166,20 @@ fn collect_unmapped(value: &Value, path: &str, unmapped: &mut Vec<UnmappedField>
     if is_empty_value(value) {
         return;
     }
-    let known = REPLACEMENTS.iter().find(|(known, _)| *known == path);
-    let below = |name: &str| {
+    let replacement = REPLACEMENTS
+        .iter()
+        .find(|(replacement, _)| *replacement == path);
+    let child_path = |name: &str| {
         if path.is_empty() {
             name.to_owned()
         } else {
             format!("{path}.{name}")
         }
     };
-    match (known, value) {
+    match (replacement, value) {
         (None, Value::Object(fields)) => {
             for (name, value) in fields {
-                collect_unmapped(value, &below(name), unmapped);
+                collect_unmapped(value, &child_path(name), unmapped);
             }
         }
         (None, Value::Array(items)) if items.iter().any(Value::is_object) => {
@@ -187,7 +189,7 @@ fn collect_unmapped(value: &Value, path: &str, unmapped: &mut Vec<UnmappedField>
         }
         _ => unmapped.push(UnmappedField {
             field: format!("spec.{path}"),
-            why: known.map_or("nothing does the same", |(_, why)| why),
+            advice: replacement.map_or("nothing does the same", |(_, why)| why),
         }),
     }
 }

@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use super::{
     Converted, UnmappedField,
     fields::{Fields, set},
-    logs, mapping, metadata,
+    logs, mapping, user_metadata,
 };
 
 /// Kinds of event sources in the objects of Zen Watcher. The field `ingester` of such an object names the kind, and the
@@ -24,26 +24,26 @@ pub(super) fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
     let Some(Value::Array(sources)) = old.take("sources") else {
         return Ok(vec![convert_source(object, None, old)?]);
     };
-    let each = sources.into_iter().map(|source| {
+    let converted = sources.into_iter().map(|source| {
         let (mut old, mut source) = (old.clone(), Fields::new(source));
-        let name = source.text("name");
+        let name = source.take_text("name");
         for kind in SOURCES {
-            old.put(kind, source.take(kind).unwrap_or_default());
+            old.insert(kind, source.take(kind).unwrap_or_default());
         }
-        old.put("ingester", source.take("type").unwrap_or_default());
+        old.insert("ingester", source.take("type").unwrap_or_default());
         convert_source(object, name, old)
     });
-    each.collect()
+    converted.collect()
 }
 
-/// Makes an Ingestor of one event source in an object of Zen Watcher. `part` is the name of the source if the object
+/// Makes an Ingestor of one event source in an object of Zen Watcher. `source_name` is the name of the source if the object
 /// has several.
 fn convert_source(
     object: &Value,
-    part: Option<String>,
+    source_name: Option<String>,
     mut old: Fields,
 ) -> Result<Converted, &'static str> {
-    let mut metadata = metadata(object);
+    let mut metadata = user_metadata(object);
     let text = |name: &str| {
         metadata
             .get(name)
@@ -52,26 +52,29 @@ fn convert_source(
     };
     let name = text("name").unwrap_or_default();
     let mut target = IngestorName {
-        name: part.map_or_else(|| name.clone(), |part| format!("{name}-{part}")),
+        name: source_name.map_or_else(
+            || name.clone(),
+            |source_name| format!("{name}-{source_name}"),
+        ),
         namespace: text("namespace"),
     };
-    let kind = old.text("ingester");
+    let kind = old.take_text("ingester");
     let kind = kind.or_else(|| {
-        let there = SOURCES.iter().find(|kind| old.has(kind));
-        there.map(|kind| (*kind).to_owned())
+        let present = SOURCES.iter().find(|kind| old.has(kind));
+        present.map(|kind| (*kind).to_owned())
     });
     let mut unmapped = Vec::new();
     let source = match kind.as_deref() {
-        Some("informer") => informer(&mut old, &mut target, &mut unmapped),
+        Some("informer") => convert_informer(&mut old, &mut target, &mut unmapped),
         Some("k8s-events") => {
             json!({ "informer": { "version": "v1", "resource": "events", "allNamespaces": true } })
         }
-        Some("webhook") => webhook(&mut old, &target, &mut unmapped),
-        Some("logs") => logs::source(&mut old),
+        Some("webhook") => convert_webhook(&mut old, &target, &mut unmapped),
+        Some("logs") => logs::convert_source(&mut old),
         _ => return Err("has no source; put its filters into the Ingestors that they are for"),
     };
     let is_informer = source.get("informer").is_some();
-    let mut spec = mapping::spec(&mut old, &target.name, is_informer, &mut unmapped);
+    let mut spec = mapping::convert_spec(&mut old, &target.name, is_informer, &mut unmapped);
     if source.get("logs").is_some() {
         logs::add_mapping(&mut old, &mut spec);
     }
@@ -90,7 +93,7 @@ fn convert_source(
     Ok(Converted { object, unmapped })
 }
 
-fn informer(
+fn convert_informer(
     old: &mut Fields,
     target: &mut IngestorName,
     unmapped: &mut Vec<UnmappedField>,
@@ -105,18 +108,18 @@ fn informer(
         ("informer.labelSelector", "labelSelector"),
         ("informer.fieldSelector", "fieldSelector"),
     ] {
-        if let Some(text) = old.text(from) {
+        if let Some(text) = old.take_text(from) {
             set(&mut new, to, text);
         }
     }
-    match old.text("informer.namespace") {
+    match old.take_text("informer.namespace") {
         None => set(&mut new, "allNamespaces", true),
         Some(namespace) if target.namespace.as_ref() == Some(&namespace) => {}
         Some(namespace) => {
             target.namespace = Some(namespace);
             unmapped.push(UnmappedField {
                 field: "metadata.namespace".to_owned(),
-                why: "an Ingestor follows its own namespace, and has its Observations there",
+                advice: "an Ingestor follows its own namespace, and has its Observations there",
             });
         }
     }
@@ -126,9 +129,10 @@ fn informer(
 /// Converts the authentication in a Zen Watcher object to an entry of `auth`. Returns `None` if it isn't
 /// understood: the API server refuses an Ingestor without `auth`, and so nobody opens an endpoint to everybody by
 /// mistake.
-fn auth(old: &mut Fields, unmapped: &mut Vec<UnmappedField>) -> Option<Value> {
+fn convert_auth(old: &mut Fields, unmapped: &mut Vec<UnmappedField>) -> Option<Value> {
     let kind = old.take("webhook.auth.type");
-    let mut secret = || json!({ "name": old.text("webhook.auth.secretName").unwrap_or_default() });
+    let mut secret =
+        || json!({ "name": old.take_text("webhook.auth.secretName").unwrap_or_default() });
     match kind.as_ref().map(Value::as_str) {
         Some(Some("bearer")) => {
             Some(json!({ "apiKey": { "secretRef": secret(), "header": "Authorization" } }))
@@ -140,36 +144,40 @@ fn auth(old: &mut Fields, unmapped: &mut Vec<UnmappedField>) -> Option<Value> {
             let kind = kind.map_or_else(String::new, |kind| format!(".type {kind}"));
             unmapped.push(UnmappedField {
                 field: format!("spec.webhook.auth{kind}"),
-                why: "isn't known, so that `auth` is missing and the API server refuses the Ingestor: choose a scheme that the sender knows, as docs/schemes.md has them",
+                advice: "isn't known, so that `auth` is missing and the API server refuses the Ingestor: choose a scheme that the sender knows, as docs/schemes.md has them",
             });
             None
         }
     }
 }
 
-fn webhook(old: &mut Fields, target: &IngestorName, unmapped: &mut Vec<UnmappedField>) -> Value {
+fn convert_webhook(
+    old: &mut Fields,
+    target: &IngestorName,
+    unmapped: &mut Vec<UnmappedField>,
+) -> Value {
     let mut new = Map::new();
-    if let Some(auth) = auth(old, unmapped) {
+    if let Some(auth) = convert_auth(old, unmapped) {
         set(&mut new, "auth", vec![auth]);
     }
     // The gateway chooses what comes before the last part of the URL.
-    let path = old.text("webhook.path").unwrap_or_default();
+    let path = old.take_text("webhook.path").unwrap_or_default();
     let path = path.rsplit('/').find(|part| !part.is_empty());
     let path = path.map(|part| part.to_lowercase().replace(['_', '.'], "-"));
     if let Some(path) = path.filter(|path| *path != target.name) {
         set(&mut new, "path", path);
     }
-    let mut methods = old.texts("webhook.methods");
+    let mut methods = old.take_texts("webhook.methods");
     methods.retain(|method| method != "GET");
     if !methods.is_empty() {
         set(&mut new, "methods", methods);
     }
-    let all_limited = old.flag("rateLimit.enabled") != Some(false);
+    let has_global_limit = old.take_bool("rateLimit.enabled") != Some(false);
     let mut limit = Map::new();
     for field in ["requestsPerSecond", "burst"] {
-        let own = old.number(&format!("webhook.rateLimit.{field}"));
-        let all = old.number(&format!("rateLimit.{field}"));
-        if let Some(number) = own.or_else(|| all.filter(|_| all_limited)) {
+        let of_webhook = old.take_number(&format!("webhook.rateLimit.{field}"));
+        let global = old.take_number(&format!("rateLimit.{field}"));
+        if let Some(number) = of_webhook.or_else(|| global.filter(|_| has_global_limit)) {
             set(&mut limit, field, mapping::round_to_count(number));
         }
     }

@@ -11,15 +11,15 @@ use super::{
 /// matching lines become.
 struct Pattern {
     /// Condition in CEL that is true if a log line matches the regular expression, such as `body.matches("panic")`.
-    matches: String,
-    kind: Option<String>,
+    condition: String,
+    event_type: Option<String>,
     severity: &'static str,
 }
 
-pub(super) fn source(old: &mut Fields) -> Value {
+pub(super) fn convert_source(old: &mut Fields) -> Value {
     let mut new = Map::new();
     for field in ["podSelector", "container"] {
-        if let Some(text) = old.text(&format!("logs.{field}")) {
+        if let Some(text) = old.take_text(&format!("logs.{field}")) {
             set(&mut new, field, text);
         }
     }
@@ -30,17 +30,17 @@ pub(super) fn source(old: &mut Fields) -> Value {
 /// Ingestor makes Observations of log lines, and adds a filter that keeps only the lines that match one of the old
 /// object's patterns.
 pub(super) fn add_mapping(old: &mut Fields, spec: &mut Map<String, Value>) {
-    let patterns = patterns(old);
+    let patterns = take_patterns(old);
     let Some(Value::Object(normalize)) = spec.get_mut("normalize") else {
         return;
     };
-    let kinds = patterns.iter().any(|pattern| pattern.kind.is_some());
-    if kinds {
-        let kind = |pattern: &Pattern| pattern.kind.clone().unwrap_or_default();
+    let has_types = patterns.iter().any(|pattern| pattern.event_type.is_some());
+    if has_types {
+        let event_type = |pattern: &Pattern| pattern.event_type.clone().unwrap_or_default();
         set(
             normalize,
             "eventType",
-            first_match(&patterns, kind, "log_line"),
+            first_match(&patterns, event_type, "log_line"),
         );
     }
     let severity = |pattern: &Pattern| pattern.severity.to_owned();
@@ -59,7 +59,7 @@ pub(super) fn add_mapping(old: &mut Fields, spec: &mut Map<String, Value>) {
     if patterns.is_empty() {
         return;
     }
-    let any: Vec<&str> = patterns.iter().map(|one| one.matches.as_str()).collect();
+    let any: Vec<&str> = patterns.iter().map(|one| one.condition.as_str()).collect();
     let any = json!({ "name": "patterns", "keepIf": any.join(" || ") });
     match spec.get_mut("filters") {
         Some(Value::Array(filters)) => filters.insert(0, any),
@@ -67,19 +67,21 @@ pub(super) fn add_mapping(old: &mut Fields, spec: &mut Map<String, Value>) {
     }
 }
 
-fn patterns(old: &mut Fields) -> Vec<Pattern> {
-    let mut all = Vec::new();
+fn take_patterns(old: &mut Fields) -> Vec<Pattern> {
+    let mut patterns = Vec::new();
     for index in 0..mapping::MAX_LIST_ITEMS {
         let at = |field: &str| format!("logs.patterns.{index}.{field}");
-        if let Some(regex) = old.text(&at("regex")) {
-            all.push(Pattern {
-                matches: format!("body.matches({})", mapping::literal(regex)),
-                kind: old.text(&at("type")),
-                severity: mapping::severity_by_priority(old.number(&at("priority")).unwrap_or(0.5)),
+        if let Some(regex) = old.take_text(&at("regex")) {
+            patterns.push(Pattern {
+                condition: format!("body.matches({})", mapping::cel_literal(regex)),
+                event_type: old.take_text(&at("type")),
+                severity: mapping::severity_by_priority(
+                    old.take_number(&at("priority")).unwrap_or(0.5),
+                ),
             });
         }
     }
-    all
+    patterns
 }
 
 /// Returns the rule by which an Ingestor sets one field, such as the severity, in its Observations of log lines.
@@ -93,8 +95,14 @@ fn first_match(
     if patterns.is_empty() {
         return json!({ "value": otherwise });
     }
-    let each = patterns.iter();
-    let each = each.map(|one| format!("{} ? {} : ", one.matches, mapping::literal(value_of(one))));
-    let expression = each.collect::<String>() + &mapping::literal(otherwise);
+    let branches = patterns.iter();
+    let branches = branches.map(|pattern| {
+        format!(
+            "{} ? {} : ",
+            pattern.condition,
+            mapping::cel_literal(value_of(pattern))
+        )
+    });
+    let expression = branches.collect::<String>() + &mapping::cel_literal(otherwise);
     json!({ "expression": expression })
 }

@@ -66,34 +66,35 @@ pub(super) fn severity_by_name(name: &str) -> String {
 }
 
 /// Returns a list or a text as a literal of the expression language CEL.
-pub(super) fn literal(value: impl Into<Value>) -> String {
+pub(super) fn cel_literal(value: impl Into<Value>) -> String {
     // JSON's texts and lists are CEL's, too.
     value.into().to_string()
 }
 
 /// Converts a path in Zen Watcher's mapping, such as `$.report.summary`, to a CEL expression.
-fn path(from: &str) -> Option<String> {
+fn path_to_cel(from: &str) -> Option<String> {
     let from = from.strip_prefix("$.").unwrap_or(from);
     let mut expression = "body".to_owned();
     for part in from.split('.') {
-        let plain = |char: char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-' | '/');
-        if part.is_empty() || !part.chars().all(plain) {
+        let is_allowed =
+            |char: char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-' | '/');
+        if part.is_empty() || !part.chars().all(is_allowed) {
             return None;
         }
-        let is_name = part
+        let is_identifier = part
             .chars()
             .all(|char| char.is_ascii_alphabetic() || char == '_');
-        if is_name {
+        if is_identifier {
             write!(expression, ".?{part}").ok();
         } else {
-            write!(expression, "[?{}]", literal(part)).ok();
+            write!(expression, "[?{}]", cel_literal(part)).ok();
         }
     }
     Some(expression)
 }
 
 /// Converts the spec of a Zen Watcher object to that of an Ingestor, except for its event source.
-pub(super) fn spec(
+pub(super) fn convert_spec(
     old: &mut Fields,
     name: &str,
     is_informer: bool,
@@ -113,19 +114,19 @@ pub(super) fn spec(
         }
     }
     let mut spec = Map::new();
-    if old.flag("enabled") == Some(false) {
+    if old.take_bool("enabled") == Some(false) {
         set(&mut spec, "enabled", false);
     }
     let (normalize, details) = convert_normalize(old, &normalize, name, is_informer);
     set(&mut spec, "normalize", normalize);
-    let filters = filters(old);
+    let filters = convert_filters(old);
     if !filters.is_empty() {
         set(&mut spec, "filters", filters);
     }
-    if let Some(dedup) = dedup(old, &details, is_informer, unmapped) {
+    if let Some(dedup) = convert_dedup(old, &details, is_informer, unmapped) {
         set(&mut spec, "dedup", dedup);
     }
-    let output = output(old);
+    let output = convert_output(old);
     if !output.is_empty() {
         set(&mut spec, "output", json!({ "observation": output }));
     }
@@ -135,15 +136,15 @@ pub(super) fn spec(
 /// Removes the field `field` from several places in the object of Zen Watcher that is converted to an Ingestor, and
 /// returns the first value found.
 fn take_first<T>(
-    places: &[String],
+    sections: &[String],
     field: &str,
     mut take: impl FnMut(&str) -> Option<T>,
 ) -> Option<T> {
-    let all: Vec<T> = places
+    let values: Vec<T> = sections
         .iter()
-        .filter_map(|place| take(&format!("{place}.{field}")))
+        .filter_map(|section| take(&format!("{section}.{field}")))
         .collect();
-    all.into_iter().next()
+    values.into_iter().next()
 }
 
 /// Returns the new Ingestor's field `normalize`, which says how it makes Observations of events. Also returns the
@@ -151,11 +152,11 @@ fn take_first<T>(
 /// that read them.
 fn convert_normalize(
     old: &mut Fields,
-    places: &[String],
+    sections: &[String],
     name: &str,
     is_informer: bool,
 ) -> (Value, BTreeMap<String, String>) {
-    let category = take_first(places, "domain", |path| old.text(path));
+    let category = take_first(sections, "domain", |path| old.take_text(path));
     let category = category.map(|domain| {
         if domain == "custom" {
             "operations".to_owned()
@@ -163,14 +164,14 @@ fn convert_normalize(
             domain
         }
     });
-    let event = take_first(places, "type", |path| old.text(path));
+    let event = take_first(sections, "type", |path| old.take_text(path));
     let event = event.map(|event| event.replace('-', "_"));
     let constant = |value: Option<String>, default: &str| json!({ "value": value.unwrap_or_else(|| default.to_owned()) });
     let mut new = Map::new();
     set(&mut new, "category", constant(category, "security"));
     set(&mut new, "eventType", constant(event, "custom_event"));
-    set(&mut new, "severity", severity(old, places));
-    if let Some(source) = old.text("source").filter(|source| source != name) {
+    set(&mut new, "severity", convert_severity(old, sections));
+    if let Some(source) = old.take_text("source").filter(|source| source != name) {
         set(&mut new, "source", json!({ "value": source }));
     }
     if is_informer {
@@ -182,7 +183,7 @@ fn convert_normalize(
         });
         set(&mut new, "resource", resource);
     }
-    let mapped = field_mappings(old, places);
+    let mapped = field_mappings(old, sections);
     let mut details = Map::new();
     for (name, expression) in &mapped {
         set(&mut details, name, json!({ "expression": expression }));
@@ -195,17 +196,17 @@ fn convert_normalize(
 
 /// Returns the fields that an object of Zen Watcher copies from each event into the Observation. Each has its name in
 /// the Observation, and a CEL expression that reads it from the event.
-fn field_mappings(old: &mut Fields, places: &[String]) -> BTreeMap<String, String> {
+fn field_mappings(old: &mut Fields, sections: &[String]) -> BTreeMap<String, String> {
     let mut mapped = BTreeMap::new();
-    for place in places {
+    for section in sections {
         for index in 0..MAX_LIST_ITEMS {
-            let at = |field: &str| format!("{place}.fieldMapping.{index}.{field}");
-            let Some(path) = old.peek_text(&at("from")).and_then(path) else {
+            let at = |field: &str| format!("{section}.fieldMapping.{index}.{field}");
+            let Some(path) = old.peek_text(&at("from")).and_then(path_to_cel) else {
                 continue;
             };
             let value = with_transform(old, &at("transform"), path);
             old.take(&at("from"));
-            if let Some(name) = old.text(&at("to")) {
+            if let Some(name) = old.take_text(&at("to")) {
                 mapped.entry(name).or_insert(value);
             }
         }
@@ -213,59 +214,62 @@ fn field_mappings(old: &mut Fields, places: &[String]) -> BTreeMap<String, Strin
     mapped
 }
 
-fn with_transform(old: &mut Fields, at: &str, path: String) -> String {
-    let change = |value: &Value| match value.as_str()? {
+fn with_transform(old: &mut Fields, transform_path: &str, expression: String) -> String {
+    let method = |value: &Value| match value.as_str()? {
         "lower" => Some("lowerAscii"),
         "upper" => Some("upperAscii"),
         _ => None,
     };
-    match old.read(at, change) {
-        Some(change) => format!("{path}.optMap(value, string(value).{change}())"),
-        None => path,
+    match old.take_with(transform_path, method) {
+        Some(method) => format!("{expression}.optMap(value, string(value).{method}())"),
+        None => expression,
     }
 }
 
-fn severity(old: &mut Fields, places: &[String]) -> Value {
+fn convert_severity(old: &mut Fields, sections: &[String]) -> Value {
     let mut map = BTreeMap::new();
-    let take = |path: &str| old.read(path, |value| value.as_object().cloned());
-    for (text, priority) in take_first(places, "priority", take).unwrap_or_default() {
+    let take = |path: &str| old.take_with(path, |value| value.as_object().cloned());
+    for (text, priority) in take_first(sections, "priority", take).unwrap_or_default() {
         let priority = priority.as_f64().unwrap_or(0.5);
         map.insert(text, severity_by_priority(priority).to_owned());
     }
-    let take = |path: &str| old.read(path, |value| value.as_object().cloned());
-    for (text, name) in take_first(places, "severityMap", take).unwrap_or_default() {
+    let take = |path: &str| old.take_with(path, |value| value.as_object().cloned());
+    for (text, name) in take_first(sections, "severityMap", take).unwrap_or_default() {
         map.insert(text, severity_by_name(name.as_str().unwrap_or_default()));
     }
     if map.is_empty() {
         return json!({ "expression": "body.?severity.or(body.?priority)", "default": "medium" });
     }
     let texts: Vec<&String> = map.keys().collect();
-    let texts = literal(json!(texts));
+    let texts = cel_literal(json!(texts));
     // Any field of the event that has one of the values.
     let expression = format!("body.filter(name, body[name] in {texts}).map(name, body[name])[?0]");
     json!({ "expression": expression, "map": map, "default": "medium" })
 }
 
-fn filters(old: &mut Fields) -> Vec<Value> {
-    let places = ["processing.filter", "filters", "filter"].map(str::to_owned);
-    if take_first(&places, "enabled", |path| old.flag(path)) == Some(false) {
-        for place in &places {
-            old.take(place);
+fn convert_filters(old: &mut Fields) -> Vec<Value> {
+    let sections = ["processing.filter", "filters", "filter"].map(str::to_owned);
+    if take_first(&sections, "enabled", |path| old.take_bool(path)) == Some(false) {
+        for section in &sections {
+            old.take(section);
         }
         return Vec::new();
     }
     let mut new = Vec::new();
     let mut add = |name: &str, keep: String| new.push(json!({ "name": name, "keepIf": keep }));
-    let lowest = take_first(&places, "minPriority", |path| old.number(path));
+    let lowest = take_first(&sections, "minPriority", |path| old.take_number(path));
     let lowest = lowest.map(severity_by_priority).map(str::to_owned);
-    let named = take_first(&places, "minSeverity", |path| old.text(path));
+    let named = take_first(&sections, "minSeverity", |path| old.take_text(path));
     if let Some(lowest) = named.map(|name| severity_by_name(&name)).or(lowest) {
         let names = SEVERITIES.iter().map(|(name, _)| *name);
         let last = SEVERITIES.iter().position(|(name, _)| *name == lowest);
-        let kept: Vec<&str> = names
+        let severities: Vec<&str> = names
             .take(last.map_or(SEVERITIES.len(), |last| last + 1))
             .collect();
-        add("severity", format!("event.severity in {}", literal(kept)));
+        add(
+            "severity",
+            format!("event.severity in {}", cel_literal(severities)),
+        );
     }
     for (field, name, value) in [
         ("Severity", "severities", "event.severity"),
@@ -279,9 +283,9 @@ fn filters(old: &mut Fields) -> Vec<Value> {
         ("EventTypes", "event-types", "event.eventType"),
     ] {
         let mut list = |field: String| {
-            let lists = places
+            let lists = sections
                 .iter()
-                .map(|place| old.texts(&format!("{place}.{field}")));
+                .map(|section| old.take_texts(&format!("{section}.{field}")));
             let texts: Vec<String> = lists.flatten().collect();
             let texts = texts.into_iter();
             let texts = texts.map(|text| {
@@ -293,50 +297,52 @@ fn filters(old: &mut Fields) -> Vec<Value> {
             });
             texts.collect::<Vec<_>>()
         };
-        let only = list(format!("include{field}"));
-        let mut never = list(format!("exclude{field}"));
-        never.extend(list(format!("ignore{field}")));
-        if !only.is_empty() {
-            add(name, format!("{value} in {}", literal(only)));
+        let included = list(format!("include{field}"));
+        let mut excluded = list(format!("exclude{field}"));
+        excluded.extend(list(format!("ignore{field}")));
+        if !included.is_empty() {
+            add(name, format!("{value} in {}", cel_literal(included)));
         }
-        if !never.is_empty() {
+        if !excluded.is_empty() {
             add(
                 &format!("no-{name}"),
-                format!("!({value} in {})", literal(never)),
+                format!("!({value} in {})", cel_literal(excluded)),
             );
         }
     }
     new
 }
 
-fn dedup(
+fn convert_dedup(
     old: &mut Fields,
     details: &BTreeMap<String, String>,
     is_informer: bool,
     unmapped: &mut Vec<UnmappedField>,
 ) -> Option<Value> {
-    let places = ["processing.dedup", "deduplication", "dedup"].map(str::to_owned);
-    let off = take_first(&places, "enabled", |path| old.flag(path)) == Some(false);
-    let strategy = take_first(&places, "strategy", |path| old.text(path));
-    let window = take_first(&places, "window", |path| old.text(path));
-    let seconds = take_first(&places, "windowSeconds", |path| old.number(path));
-    let named = take_first(&places, "fields", |path| {
-        Some(old.texts(path)).filter(|all| !all.is_empty())
+    let sections = ["processing.dedup", "deduplication", "dedup"].map(str::to_owned);
+    let is_disabled = take_first(&sections, "enabled", |path| old.take_bool(path)) == Some(false);
+    let strategy = take_first(&sections, "strategy", |path| old.take_text(path));
+    let window = take_first(&sections, "window", |path| old.take_text(path));
+    let seconds = take_first(&sections, "windowSeconds", |path| old.take_number(path));
+    let key_fields = take_first(&sections, "fields", |path| {
+        Some(old.take_texts(path)).filter(|all| !all.is_empty())
     });
-    if off || (strategy.is_none() && window.is_none() && seconds.is_none() && named.is_none()) {
+    if is_disabled
+        || (strategy.is_none() && window.is_none() && seconds.is_none() && key_fields.is_none())
+    {
         return None;
     }
-    let named = named.unwrap_or_default();
-    let fields = if strategy.as_deref() == Some("key") && !named.is_empty() {
-        let fields = named
+    let key_fields = key_fields.unwrap_or_default();
+    let fields = if strategy.as_deref() == Some("key") && !key_fields.is_empty() {
+        let fields = key_fields
             .iter()
             .map(|name| dedup_field(name, details, unmapped));
         fields.collect()
     } else {
-        if !named.is_empty() {
+        if !key_fields.is_empty() {
             unmapped.push(UnmappedField {
                 field: "spec.dedup.fields".to_owned(),
-                why: "with this strategy Zen Watcher compares whole events, whatever stands here",
+                advice: "with this strategy Zen Watcher compares whole events, whatever stands here",
             });
         }
         whole_event_fields(details, is_informer)
@@ -355,11 +361,11 @@ fn whole_event_fields(details: &BTreeMap<String, String>, is_informer: bool) -> 
     if !is_informer {
         return vec!["body".to_owned()];
     }
-    let own = ["eventType", "severity", "resource"].map(str::to_owned);
+    let always = ["eventType", "severity", "resource"].map(str::to_owned);
     let identifying = IDENTIFYING_FIELDS
         .iter()
         .filter_map(|name| details.get(*name).cloned());
-    own.into_iter().chain(identifying).collect()
+    always.into_iter().chain(identifying).collect()
 }
 
 /// Converts the name of a field by which Zen Watcher finds duplicates into the name or CEL expression that an Ingestor
@@ -380,9 +386,9 @@ fn dedup_field(
     }
     unmapped.push(UnmappedField {
         field: format!("spec.dedup.fields: {name}"),
-        why: "is read from the event itself. Events without it are all equal, so remove it if they have none",
+        advice: "is read from the event itself. Events without it are all equal, so remove it if they have none",
     });
-    path(name).unwrap_or_else(|| "body".to_owned())
+    path_to_cel(name).unwrap_or_else(|| "body".to_owned())
 }
 
 /// Reads a duration that may have days, such as `7d`.
@@ -395,18 +401,18 @@ fn parse_duration(text: &str) -> Option<Duration> {
     }
 }
 
-fn output(old: &mut Fields) -> Map<String, Value> {
+fn convert_output(old: &mut Fields) -> Map<String, Value> {
     let mut new = Map::new();
-    let ttl = old.read("ttl.default", |value| parse_duration(value.as_str()?));
+    let ttl = old.take_with("ttl.default", |value| parse_duration(value.as_str()?));
     if let Some(ttl) = ttl {
         set(&mut new, "ttlSecondsAfterCreation", ttl.as_secs().max(60));
     }
-    let limited = old.flag("rateLimit.enabled") != Some(false);
-    let second = old
-        .number("rateLimit.requestsPerSecond")
+    let is_limited = old.take_bool("rateLimit.enabled") != Some(false);
+    let per_second = old
+        .take_number("rateLimit.requestsPerSecond")
         .map(|rate| rate * 60.0);
-    let minute = old.number("rateLimit.observationsPerMinute");
-    if limited && let Some(rate) = minute.or(second) {
+    let per_minute = old.take_number("rateLimit.observationsPerMinute");
+    if is_limited && let Some(rate) = per_minute.or(per_second) {
         set(&mut new, "maxPerMinute", round_to_count(rate));
         old.take("rateLimit.burst");
     }

@@ -15,7 +15,7 @@ use super::{
     documents::Document,
     server::{Complaint, DEFAULT_NAMESPACE},
 };
-use crate::verify::lookup::values;
+use crate::verify::lookup::secret_data;
 use api::{
     DecisionSpec, Ingestor,
     ingestor::{Auth, Field, Filter, SecretRef},
@@ -67,30 +67,34 @@ fn complaint(
 /// Returns the faults in one Ingestor that an API server doesn't notice. Only the Ingestor itself is checked here,
 /// and not whether it fits to other objects.
 pub(super) fn lint_ingestor(ingestor: &Ingestor) -> Complaints {
-    let mut found = Complaints::new();
+    let mut complaints = Complaints::new();
     if let Err(errors) = Compiled::new(DecisionSpec::of(ingestor, "")) {
         let errors = errors.into_iter();
-        found.extend(errors.map(|e| error(format!("spec.{}", e.field), e.message)));
-        return found;
+        complaints.extend(errors.map(|e| error(format!("spec.{}", e.field), e.message)));
+        return complaints;
     }
     for (index, filter) in ingestor.spec.filters.iter().enumerate() {
-        let at = format!("spec.filters[{index}].keepIf");
-        found.extend(constant_filter(filter, ingestor).map(|(level, message)| {
-            complaint(level, at, format!("the filter {} {message}", filter.name))
+        let field = format!("spec.filters[{index}].keepIf");
+        complaints.extend(constant_filter(filter, ingestor).map(|(level, message)| {
+            complaint(
+                level,
+                field,
+                format!("the filter {} {message}", filter.name),
+            )
         }));
     }
     if ingestor.spec.explode.is_some() && !uses_item(ingestor) {
-        found.push(warning(
+        complaints.push(warning(
             "spec.explode",
             "no expression names `item`: every item of an event gives the same Observation",
         ));
     }
-    found.extend(invalid_source(ingestor));
-    found.extend(invalid_endpoint(ingestor));
-    found.extend(auth_beside_none(ingestor));
-    found.extend(unrestricted_token(ingestor));
-    found.extend(missing_ttl(ingestor));
-    found
+    complaints.extend(invalid_source(ingestor));
+    complaints.extend(invalid_endpoint(ingestor));
+    complaints.extend(auth_beside_none(ingestor));
+    complaints.extend(token_without_claims(ingestor));
+    complaints.extend(missing_ttl(ingestor));
+    complaints
 }
 
 fn missing_ttl(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
@@ -131,14 +135,14 @@ fn invalid_endpoint(ingestor: &Ingestor) -> Complaints {
     };
     let at = |field| format!("spec.source.webhook.{field}");
     let refused = refused.into_iter();
-    let refused = refused.map(|it| error(at(it.field), it.why));
-    let lints = lints.into_iter().map(|it| {
-        let level = if it.fatal {
+    let refused = refused.map(|fault| error(at(fault.field), fault.why));
+    let lints = lints.into_iter().map(|fault| {
+        let level = if fault.fatal {
             Level::Error
         } else {
             Level::Warning
         };
-        complaint(level, format!("spec.{}", it.field), it.why)
+        complaint(level, format!("spec.{}", fault.field), fault.why)
     });
     refused.chain(lints).collect()
 }
@@ -154,7 +158,7 @@ fn auth_beside_none(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
     })
 }
 
-fn unrestricted_token(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
+fn token_without_claims(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
     let issuer = paths::accepts_strangers_of(ingestor)?;
     Some(warning(
         "spec.source.webhook.auth",
@@ -173,7 +177,7 @@ fn constant_filter(filter: &Filter, ingestor: &Ingestor) -> Option<(Level, &'sta
     let program = Program::compile(&filter.keep_if, scope).ok()?;
     let mut inputs = Inputs::default();
     if program.uses().has(Variable::Event) {
-        if !only_named_fields(&filter.keep_if) {
+        if !reads_only_named_fields(&filter.keep_if) {
             return None;
         }
         inputs.set(Variable::Event, constant_fields(ingestor));
@@ -196,14 +200,18 @@ fn constant_filter(filter: &Filter, ingestor: &Ingestor) -> Option<(Level, &'sta
 /// Returns whether a filter, a condition in CEL, uses `event` only to read single fields, such as `event.severity`.
 /// Such a filter can be evaluated before any event comes, if it only reads fields that never change. One that asks
 /// whether a field exists, or uses the whole `event`, could then give another result than for a real event.
-fn only_named_fields(expression: &str) -> bool {
-    let bare = Regex::new(
+fn reads_only_named_fields(expression: &str) -> bool {
+    let event_use = Regex::new(
         r"\bevent\b(\.(source|category|severity|eventType|resource\.[a-zA-Z]+)\b)?(\.[a-zA-Z]+\()?",
     );
-    let Ok(bare) = bare else { return false };
-    let asks = ["?", "has(", "'event'", "\"event\""];
-    !asks.iter().any(|word| expression.contains(word))
-        && bare.captures_iter(expression).all(|c| c.get(1).is_some())
+    let Ok(event_use) = event_use else {
+        return false;
+    };
+    let presence_checks = ["?", "has(", "'event'", "\"event\""];
+    !presence_checks.iter().any(|word| expression.contains(word))
+        && event_use
+            .captures_iter(expression)
+            .all(|c| c.get(1).is_some())
 }
 
 /// Returns the fields of an Ingestor's Observations that are the same for every event.
@@ -225,13 +233,13 @@ fn constant_fields(ingestor: &Ingestor) -> Value {
         text.bytes()
             .all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'_'))
     });
-    let known = [
+    let constants = [
         ("source", source),
         ("category", category),
         ("severity", severity),
         ("eventType", event_type),
     ];
-    let mut fields: Vec<(&str, Value)> = known
+    let mut fields: Vec<(&str, Value)> = constants
         .iter()
         .filter_map(|(name, text)| Some((*name, Value::text(text.as_deref()?))))
         .collect();
@@ -292,10 +300,10 @@ pub(super) fn lint_across_documents<'a>(
 ) -> Vec<(&'a Document, Level, Complaint)> {
     let conflicts = path_conflicts(accepted);
     let secret_values = secret_values(secrets);
-    let secrets = accepted.iter().flat_map(|one| {
-        let document = one.document;
-        let found = secret_faults(&one.ingestor, &secret_values).into_iter();
-        found.map(move |(level, complaint)| (document, level, complaint))
+    let secrets = accepted.iter().flat_map(|entry| {
+        let document = entry.document;
+        let faults = secret_faults(&entry.ingestor, &secret_values).into_iter();
+        faults.map(move |(level, complaint)| (document, level, complaint))
     });
     conflicts.into_iter().chain(secrets).collect()
 }
@@ -303,15 +311,19 @@ pub(super) fn lint_across_documents<'a>(
 fn path_conflicts<'a>(accepted: &[Accepted<'a>]) -> Vec<(&'a Document, Level, Complaint)> {
     // An Ingestor of a file has no age: the name decides, as it does on a server between two that
     // were created in the same second.
-    let mut all: Vec<Ingestor> = accepted.iter().map(|one| one.ingestor.clone()).collect();
-    for (number, ingestor) in all.iter_mut().enumerate() {
+    let mut ingestors: Vec<Ingestor> = accepted
+        .iter()
+        .map(|entry| entry.ingestor.clone())
+        .collect();
+    for (number, ingestor) in ingestors.iter_mut().enumerate() {
         ingestor.metadata.uid = Some(number.to_string());
         ingestor.metadata.creation_timestamp = None;
     }
-    let owners = paths::owners(&all);
-    all.iter()
+    let owners = paths::owners(&ingestors);
+    ingestors
+        .iter()
         .zip(accepted)
-        .filter_map(|(ingestor, one)| {
+        .filter_map(|(ingestor, entry)| {
             let owner = owners.conflict(ingestor)?;
             // Two documents of one object: the later replaces the earlier, which is said elsewhere.
             if Some(&owner.name) == ingestor.metadata.name.as_ref() {
@@ -324,7 +336,7 @@ fn path_conflicts<'a>(accepted: &[Accepted<'a>]) -> Vec<(&'a Document, Level, Co
                 owner.name
             );
             let (level, complaint) = error("spec.source.webhook.path", message);
-            Some((one.document, level, complaint))
+            Some((entry.document, level, complaint))
         })
         .collect()
 }
@@ -338,7 +350,7 @@ fn secret_values(secrets: &[&Document]) -> SecretValues {
         let text = |pointer| object.pointer(pointer).and_then(Json::as_str);
         let namespace = text("/metadata/namespace").unwrap_or(DEFAULT_NAMESPACE);
         let name = text("/metadata/name")?;
-        Some(((namespace.to_owned(), name.to_owned()), values(object)))
+        Some(((namespace.to_owned(), name.to_owned()), secret_data(object)))
     });
     secret_values.collect()
 }
@@ -346,7 +358,7 @@ fn secret_values(secrets: &[&Document]) -> SecretValues {
 /// Returns the reference to a Secret in an entry of `auth`, and the path of the field that has it.
 fn secret_ref(auth: &Auth) -> Option<(String, &SecretRef)> {
     let scheme = Descriptor::find(auth)?;
-    let within = match auth {
+    let prefix = match auth {
         Auth { mtls: Some(_), .. } => "ca.",
         Auth { jwt: Some(_), .. }
         | Auth {
@@ -355,7 +367,7 @@ fn secret_ref(auth: &Auth) -> Option<(String, &SecretRef)> {
         } => "keys.",
         _ => "",
     };
-    let field = format!("{}.{within}secretRef", scheme.about.name);
+    let field = format!("{}.{prefix}secretRef", scheme.about.name);
     Some((field, scheme.secret(auth)?))
 }
 
@@ -375,20 +387,21 @@ fn secret_faults(ingestor: &Ingestor, secret_values: &SecretValues) -> Complaint
         .flat_map(|webhook| &webhook.auth);
     auth.enumerate()
         .filter_map(|(index, entry)| {
-            let (field, wanted) = secret_ref(entry)?;
-            let at = format!("spec.source.webhook.auth[{index}].{field}");
-            if let Some(found) = secret_values.get(&(namespace.to_owned(), wanted.name.clone())) {
-                return secret_fault(entry, &at, wanted, found);
+            let (field, reference) = secret_ref(entry)?;
+            let field_path = format!("spec.source.webhook.auth[{index}].{field}");
+            if let Some(values) = secret_values.get(&(namespace.to_owned(), reference.name.clone()))
+            {
+                return secret_fault(entry, &field_path, reference, values);
             }
             let (elsewhere, _) = secret_values
                 .keys()
-                .find(|(_, name)| *name == wanted.name)?;
+                .find(|(_, name)| *name == reference.name)?;
             Some(warning(
-                format!("{at}.name"),
+                format!("{field_path}.name"),
                 format!(
                     "these files have a Secret {} in namespace {elsewhere}, not in {namespace}; \
                      a Secret is looked for in the Ingestor's namespace only",
-                    wanted.name
+                    reference.name
                 ),
             ))
         })
@@ -399,27 +412,27 @@ fn secret_faults(ingestor: &Ingestor, secret_values: &SecretValues) -> Complaint
 /// would not take.
 fn secret_fault(
     auth: &Auth,
-    at: &str,
-    wanted: &SecretRef,
-    found: &BTreeMap<String, SecretBytes>,
+    field: &str,
+    reference: &SecretRef,
+    values: &BTreeMap<String, SecretBytes>,
 ) -> Option<(Level, Complaint)> {
-    let name = &wanted.name;
-    if found.is_empty() {
+    let name = &reference.name;
+    if values.is_empty() {
         let message = format!("the Secret {name} in these files is empty");
-        return Some(error(format!("{at}.name"), message));
+        return Some(error(format!("{field}.name"), message));
     }
-    let Some(key) = &wanted.key else {
-        let several = Several::of(auth, found).filter(|several| several.left_out > 0)?;
+    let Some(key) = &reference.key else {
+        let several = Several::of(auth, values).filter(|several| several.left_out > 0)?;
         let level = if several.keys.is_empty() {
             Level::Error
         } else {
             Level::Warning
         };
         let message = format!("the Secret {name} in these files: {several}");
-        return Some(complaint(level, format!("{at}.key"), message));
+        return Some(complaint(level, format!("{field}.key"), message));
     };
     let mut names = key.names().iter();
-    let missing = names.find(|key| !found.contains_key(*key))?;
+    let missing = names.find(|key| !values.contains_key(*key))?;
     let message = format!("the Secret {name} in these files has no key {missing}");
-    Some(error(format!("{at}.key"), message))
+    Some(error(format!("{field}.key"), message))
 }

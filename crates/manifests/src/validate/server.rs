@@ -40,7 +40,7 @@ pub(super) enum Verdict {
 #[derive(Debug)]
 pub(super) struct Server {
     store: Store,
-    requests: u128,
+    request_count: u128,
     namespaces: BTreeSet<String>,
 }
 
@@ -64,7 +64,7 @@ impl Server {
     pub(super) fn new() -> Self {
         let mut server = Self {
             store: Store::new(Limits::default()),
-            requests: 0,
+            request_count: 0,
             namespaces: BTreeSet::new(),
         };
         let at = server.next_request();
@@ -107,7 +107,7 @@ impl Server {
                 .to_owned()
         });
         if let Some(namespace) = &namespace {
-            self.make_namespace(namespace);
+            self.ensure_namespace(namespace);
         }
         let target = Target {
             group: group.to_owned(),
@@ -125,7 +125,10 @@ impl Server {
         let Verdict::Refused(mut complaints) = strict else {
             return strict;
         };
-        if complaints.iter().any(|one| one.message != UNKNOWN_FIELD) {
+        if complaints
+            .iter()
+            .any(|complaint| complaint.message != UNKNOWN_FIELD)
+        {
             return Verdict::Refused(complaints);
         }
         // A server stops at unknown fields. Other mistakes are to be found at once, too.
@@ -139,7 +142,7 @@ impl Server {
         }
     }
 
-    fn make_namespace(&mut self, name: &str) {
+    fn ensure_namespace(&mut self, name: &str) {
         if !self.namespaces.insert(name.to_owned()) {
             return;
         }
@@ -184,10 +187,10 @@ impl Server {
     }
 
     fn next_request(&mut self) -> At {
-        self.requests += 1;
+        self.request_count += 1;
         At {
             now: NOW,
-            entropy: self.requests,
+            entropy: self.request_count,
         }
     }
 }

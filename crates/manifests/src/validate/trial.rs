@@ -46,18 +46,18 @@ impl Sample {
             }
             Err(_) => None,
         };
-        let is_object = |one: &Document| one.object.get("apiVersion").is_some();
-        let objects = objects.filter(|all| all.iter().all(is_object));
+        let is_object = |document: &Document| document.object.get("apiVersion").is_some();
+        let objects = objects.filter(|documents| documents.iter().all(is_object));
         let Some(objects) = objects else {
-            return verify::capture(file.text.as_bytes()).map(Self::Request);
+            return verify::parse_capture(file.text.as_bytes()).map(Self::Request);
         };
         let (mut observations, mut others) = (Vec::new(), Vec::new());
-        for one in objects {
-            if kind(&one.object) == "Observation" {
-                let read = Item::read(one.object.to_string().into());
-                observations.push(read.map_err(|error| format!("{}: {error}", one.title()))?);
+        for document in objects {
+            if kind(&document.object) == "Observation" {
+                let item = Item::read(document.object.to_string().into());
+                observations.push(item.map_err(|error| format!("{}: {error}", document.title()))?);
             } else {
-                others.push(one.object);
+                others.push(document.object);
             }
         }
         Ok(Self::Objects {
@@ -120,13 +120,13 @@ fn try_ingestor(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
         for item in decision.items {
             texts.push(match item {
                 Verdict::Write(item) => {
-                    let made = json!({
+                    let observation = json!({
                         "apiVersion": "zen.watcher.io/v1", "kind": "Observation", "metadata": {}, "spec": item.spec,
                     });
-                    let shown = Item::read(made.to_string().into());
-                    let shown = shown.map_or_else(|_| String::new(), |item| comment(&title(&item)));
-                    let yaml = serde_saphyr::to_string(&made).unwrap_or_default();
-                    format!("---\n{shown}{yaml}")
+                    let heading = Item::read(observation.to_string().into());
+                    let heading = heading.map_or_else(|_| String::new(), |item| comment(&title(&item)));
+                    let yaml = serde_saphyr::to_string(&observation).unwrap_or_default();
+                    format!("---\n{heading}{yaml}")
                 }
                 Verdict::Filtered { filter } => {
                     comment(&format!("the filter {filter} drops the event"))
@@ -149,13 +149,13 @@ fn request_event(ingestor: &Ingestor, captured: &CapturedRequest) -> Option<Resu
     if let Some((namespace, path)) = verify::endpoint_of(target) {
         // Files may leave the namespace to `kubectl apply`.
         let mut ingestor = ingestor.clone();
-        let home = &mut ingestor.metadata.namespace;
-        home.get_or_insert_with(|| namespace.to_owned());
+        let own_namespace = &mut ingestor.metadata.namespace;
+        own_namespace.get_or_insert_with(|| namespace.to_owned());
         if paths::path_of(&ingestor) != Some((namespace, path)) {
             return None;
         }
     }
-    let now = captured.at.unwrap_or_default();
+    let now = captured.sent_at.unwrap_or_default();
     let request = Request {
         headers: &captured.headers,
         body: captured.body.as_deref().unwrap_or_default(),
@@ -225,16 +225,22 @@ fn try_destination(
     observations: &[Item],
 ) -> Option<String> {
     let rules = Rules::new(&destination.spec).ok()?;
-    let home = destination.metadata.namespace.as_ref();
-    let home = home.filter(|_| !destination.spec.all_namespaces);
-    Some(list_matches(document, "sends", home, observations, |one| {
-        let (choice, mistake) = rules.choose(one);
-        match choice {
-            Choice::Skip => None,
-            Choice::Send => Some(mistake.map_or_else(String::new, |why| format!("# {why}"))),
-            Choice::Refuse(why) => Some(format!("# it can't be sent: {why}")),
-        }
-    }))
+    let namespace = destination.metadata.namespace.as_ref();
+    let namespace = namespace.filter(|_| !destination.spec.all_namespaces);
+    Some(list_matches(
+        document,
+        "sends",
+        namespace,
+        observations,
+        |item| {
+            let (choice, mistake) = rules.choose(item);
+            match choice {
+                Choice::Skip => None,
+                Choice::Send => Some(mistake.map_or_else(String::new, |why| format!("# {why}"))),
+                Choice::Refuse(why) => Some(format!("# it can't be sent: {why}")),
+            }
+        },
+    ))
 }
 
 fn try_rule(document: &Document, rule: &RemediationRule, observations: &[Item]) -> Option<String> {
@@ -246,46 +252,53 @@ fn try_rule(document: &Document, rule: &RemediationRule, observations: &[Item]) 
         name: rule.spec.matches.ingestor.clone(),
     };
     // The annotation with the Ingestor's UID says nothing about a file.
-    let like = names::event(&ingestor, "", 0);
-    let home = rule.metadata.namespace.as_ref();
+    let example_name = names::event(&ingestor, "", 0);
+    let namespace = rule.metadata.namespace.as_ref();
     let kind = &*rule.spec.target.kind;
     // Only a server knows which other kinds have no namespace.
     let is_cluster_wide = rule.spec.action.run.is_some()
         || ["Node", "Namespace", "PersistentVolume"].contains(&kind)
         || kind.starts_with("Cluster");
-    Some(list_matches(document, "takes", home, observations, |one| {
-        if names::beginning(&one.metadata.name) != names::beginning(&like) {
-            return None;
-        }
-        let spec = one.observation().ok()?.spec;
-        match compiled.target(rule, &spec, is_cluster_wide) {
-            Ok(target) => target.map(|it| format!("{}/{}", it.kind, it.name)),
-            Err(error) => Some(format!("# {error}")),
-        }
-    }))
+    Some(list_matches(
+        document,
+        "takes",
+        namespace,
+        observations,
+        |item| {
+            if names::beginning(&item.metadata.name) != names::beginning(&example_name) {
+                return None;
+            }
+            let spec = item.observation().ok()?.spec;
+            match compiled.target(rule, &spec, is_cluster_wide) {
+                Ok(target) => target.map(|it| format!("{}/{}", it.kind, it.name)),
+                Err(error) => Some(format!("# {error}")),
+            }
+        },
+    ))
 }
 
 /// Returns how many Observations a Destination or a rule chooses, and a line for each with what `choose` says of it.
-/// `home` is the namespace of the Observations that count; `None`: those of all namespaces do.
+/// `namespace` is the namespace of the Observations that count; `None`: those of all namespaces do.
 fn list_matches(
-    by: &Document,
+    document: &Document,
     verb: &str,
-    home: Option<&String>,
+    namespace: Option<&String>,
     observations: &[Item],
     choose: impl Fn(&Item) -> Option<String>,
 ) -> String {
-    let is_here = |one: &&Item| home.is_none_or(|home| *one.metadata.namespace == **home);
-    let (mut all, mut count, mut lines) = (0, 0, String::new());
-    for one in observations.iter().filter(is_here) {
-        all += 1;
-        if let Some(note) = choose(one) {
-            count += 1;
-            let line = format!("{}  {}  {note}", one.metadata.name, title(one));
+    let is_in_scope =
+        |item: &&Item| namespace.is_none_or(|namespace| *item.metadata.namespace == **namespace);
+    let (mut total, mut matched, mut lines) = (0, 0, String::new());
+    for item in observations.iter().filter(is_in_scope) {
+        total += 1;
+        if let Some(note) = choose(item) {
+            matched += 1;
+            let line = format!("{}  {}  {note}", item.metadata.name, title(item));
             lines += one_line(line.trim_end()).as_str();
             lines.push('\n');
         }
     }
-    format!("{} {verb} {count} of {all}\n{lines}", by.title())
+    format!("{} {verb} {matched} of {total}\n{lines}", document.title())
 }
 
 /// Returns what a chat shows of an Observation in the first line.

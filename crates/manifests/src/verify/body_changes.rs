@@ -54,43 +54,52 @@ const ESCAPES: [(Escapes, &str); 5] = [
 
 /// Finds the body that the sender signed, if it differs from the received `body` in a usual way. Returns a
 /// description of the difference, and the signed body.
-pub(super) fn explain(body: &[u8], is_signed: impl Fn(&[u8]) -> bool) -> Option<(String, Vec<u8>)> {
+pub(super) fn find_signed_body(
+    body: &[u8],
+    is_signed: impl Fn(&[u8]) -> bool,
+) -> Option<(String, Vec<u8>)> {
     byte_variants(body)
         .into_iter()
-        .find(|(_, other)| other != body && is_signed(other))
-        .map(|(how, other)| (how.to_owned(), other))
+        .find(|(_, variant)| variant != body && is_signed(variant))
+        .map(|(change, variant)| (change.to_owned(), variant))
         .or_else(|| find_json_variant(body, is_signed))
 }
 
 /// Returns variants of a body that often arise on its way from the sender, each with a description.
 fn byte_variants(body: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
     const MARK: &[u8] = b"\xef\xbb\xbf";
-    let lines = |end: &[u8]| {
+    let with_line_ends = |trimmed: &[u8]| {
         let mut text: Vec<u8> = Vec::with_capacity(body.len());
         for byte in body.iter().filter(|byte| **byte != b'\r') {
             match byte {
-                b'\n' => text.extend(end),
+                b'\n' => text.extend(trimmed),
                 byte => text.push(*byte),
             }
         }
         text
     };
-    let end = body.trim_ascii_end();
-    let bare = body.strip_suffix(b"\n").unwrap_or(body);
+    let trimmed = body.trim_ascii_end();
+    let without_lf = body.strip_suffix(b"\n").unwrap_or(body);
     vec![
-        ("without the line end behind it", bare.to_vec()),
+        ("without the line end behind it", without_lf.to_vec()),
         (
             "without the line end behind it",
-            bare.strip_suffix(b"\r").unwrap_or(bare).to_vec(),
+            without_lf
+                .strip_suffix(b"\r")
+                .unwrap_or(without_lf)
+                .to_vec(),
         ),
         ("with a line end behind it", [body, b"\n"].concat()),
         (
             "with a line end (CR LF) behind it",
             [body, b"\r\n"].concat(),
         ),
-        ("with line ends LF instead of CR LF", lines(b"\n")),
-        ("with line ends CR LF instead of LF", lines(b"\r\n")),
-        ("without the white space behind it", end.to_vec()),
+        ("with line ends LF instead of CR LF", with_line_ends(b"\n")),
+        (
+            "with line ends CR LF instead of LF",
+            with_line_ends(b"\r\n"),
+        ),
+        ("without the white space behind it", trimmed.to_vec()),
         ("without white space around it", body.trim_ascii().to_vec()),
         ("with a byte order mark before it", [MARK, body].concat()),
         (
@@ -106,19 +115,19 @@ fn byte_variants(body: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
 fn find_json_variant(body: &[u8], is_signed: impl Fn(&[u8]) -> bool) -> Option<(String, Vec<u8>)> {
     let text = std::str::from_utf8(body).ok()?.trim();
     serde_json::from_str::<serde::de::IgnoredAny>(text).ok()?;
-    for (escapes, escaped) in ESCAPES {
-        for (space, spaced) in STYLES {
+    for (escapes, escapes_text) in ESCAPES {
+        for (space, space_text) in STYLES {
             let json = reformat_json(text, space, escapes)?;
             let wrapped = format!("payload={}", form_encode(&json));
-            let how = format!("written {spaced}{escaped}");
+            let change = format!("written {space_text}{escapes_text}");
             let variants = [
                 (json.clone() + "\n", ", and with a line end behind it"),
                 (json, ""),
                 (wrapped, ", and sent as the field `payload` of a form"),
             ];
             let fits = |(text, _): &(String, _)| is_signed(text.as_bytes());
-            if let Some((text, more)) = variants.into_iter().find(fits) {
-                return Some((how + more, text.into_bytes()));
+            if let Some((text, suffix)) = variants.into_iter().find(fits) {
+                return Some((change + suffix, text.into_bytes()));
             }
         }
     }
@@ -129,14 +138,14 @@ fn find_json_variant(body: &[u8], is_signed: impl Fn(&[u8]) -> bool) -> Option<(
 fn reformat_json(text: &str, space: Space, escapes: Escapes) -> Option<String> {
     let mut out = String::with_capacity(text.len());
     let (mut rest, mut depth) = (text, 0_usize);
-    let line = |out: &mut String, depth: usize| {
+    let break_line = |out: &mut String, depth: usize| {
         if let Space::Lines(width) = space {
             out.push('\n');
             out.extend(std::iter::repeat_n(' ', width * depth));
         }
     };
     while let Some(next) = rest.chars().next() {
-        let behind = rest.get(next.len_utf8()..)?;
+        let tail = rest.get(next.len_utf8()..)?;
         match next {
             '"' => {
                 let end = end_of_string(rest)?;
@@ -146,18 +155,18 @@ fn reformat_json(text: &str, space: Space, escapes: Escapes) -> Option<String> {
             }
             '{' | '[' => {
                 out.push(next);
-                let inner = behind.trim_start();
+                let inner = tail.trim_start();
                 if inner.starts_with(['}', ']']) {
                     out.push(inner.chars().next()?);
                     rest = inner.get(1..)?;
                     continue;
                 }
                 depth += 1;
-                line(&mut out, depth);
+                break_line(&mut out, depth);
             }
             '}' | ']' => {
                 depth = depth.saturating_sub(1);
-                line(&mut out, depth);
+                break_line(&mut out, depth);
                 out.push(next);
             }
             ',' => {
@@ -165,13 +174,13 @@ fn reformat_json(text: &str, space: Space, escapes: Escapes) -> Option<String> {
                 if space == Space::Single {
                     out.push(' ');
                 }
-                line(&mut out, depth);
+                break_line(&mut out, depth);
             }
             ':' => out.push_str(if space == Space::None { ":" } else { ": " }),
             blank if blank.is_ascii_whitespace() => {}
             other => out.push(other),
         }
-        rest = behind;
+        rest = tail;
     }
     Some(out)
 }
@@ -180,9 +189,9 @@ fn reformat_json(text: &str, space: Space, escapes: Escapes) -> Option<String> {
 fn end_of_string(text: &str) -> Option<usize> {
     let mut is_escaped = false;
     let end = text.bytes().skip(1).position(|byte| {
-        let ends = byte == b'"' && !is_escaped;
+        let is_closing = byte == b'"' && !is_escaped;
         is_escaped = byte == b'\\' && !is_escaped;
-        ends
+        is_closing
     });
     end.map(|end| end + 2)
 }
@@ -193,16 +202,16 @@ fn reescape_string(quoted: &str, escapes: Escapes, out: &mut String) -> Option<(
         return Some(());
     }
     let text: String = serde_json::from_str(quoted).ok()?;
-    let few = serde_json::to_string(&text).ok()?;
-    for char in few.chars() {
-        let escaped = match escapes {
+    let minimal = serde_json::to_string(&text).ok()?;
+    for char in minimal.chars() {
+        let needs_escape = match escapes {
             Escapes::Same | Escapes::Few => false,
             Escapes::Ascii | Escapes::Slashes => !char.is_ascii(),
             Escapes::Html => matches!(char, '<' | '>' | '&' | '\u{2028}' | '\u{2029}'),
         };
         if escapes == Escapes::Slashes && char == '/' {
             out.push_str("\\/");
-        } else if escaped {
+        } else if needs_escape {
             for unit in char.encode_utf16(&mut [0; 2]) {
                 // Writing into a String can't fail.
                 write!(out, "\\u{unit:04x}").unwrap_or_default();
@@ -268,12 +277,12 @@ mod tests {
                 "`payload` of a form",
             ),
         ] {
-            let found = explain(received.as_bytes(), |body| body == signed.as_bytes());
+            let found = find_signed_body(received.as_bytes(), |body| body == signed.as_bytes());
             let (found, body) = found.unwrap_or_else(|| panic!("{how}"));
             assert!(found.contains(how), "{how}: {found}");
             assert_eq!(body, signed.as_bytes());
         }
-        assert_eq!(explain(signed.as_bytes(), |_| false), None);
-        assert_eq!(explain(b"\xff{", |_| false), None);
+        assert_eq!(find_signed_body(signed.as_bytes(), |_| false), None);
+        assert_eq!(find_signed_body(b"\xff{", |_| false), None);
     }
 }

@@ -2,7 +2,7 @@
 
 mod dump;
 
-pub(super) use dump::moment;
+pub(super) use dump::parse_time;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use jiff::fmt::rfc2822;
@@ -20,7 +20,7 @@ pub(crate) struct CapturedRequest {
     /// sender's.
     pub(crate) is_rewritten: bool,
     /// Time at which the captured request was sent, in Unix seconds.
-    pub(crate) at: Option<i64>,
+    pub(crate) sent_at: Option<i64>,
     /// Notes for the user about the recorded request, for example about a line break at the end of its body.
     pub(crate) notes: Vec<String>,
 }
@@ -58,7 +58,7 @@ impl CapturedRequest {
                 name.eq_ignore_ascii_case(b"< date:")
                     .then(|| parse_date(value))?
             };
-            captured.at = lines.iter().find_map(date);
+            captured.sent_at = lines.iter().find_map(date);
             return Ok(captured);
         }
         Self::from_message(text)
@@ -84,16 +84,16 @@ impl CapturedRequest {
                 line => head.push(line),
             }
         }
-        let whole = head.first().is_some_and(|line| is_request_line(line));
+        let has_request_line = head.first().is_some_and(|line| is_request_line(line));
         let mut captured = Self::from_head(head.into_iter())?;
-        let body = if whole {
+        let body = if has_request_line {
             rest
         } else {
             let body = rest.trim_ascii_start();
             body.strip_prefix(b"Payload")
                 .map_or(body, <[u8]>::trim_ascii_start)
         };
-        captured.is_rewritten = !whole;
+        captured.is_rewritten = !has_request_line;
         captured.body = (!body.is_empty()).then(|| body.to_vec());
         Ok(captured)
     }
@@ -122,8 +122,8 @@ impl CapturedRequest {
         if captured.headers.is_empty() {
             return Err(Unreadable::new("has no headers"));
         }
-        let sent = captured.headers.get(http::header::DATE);
-        captured.at = sent.and_then(|value| parse_date(value.as_bytes()));
+        let date = captured.headers.get(http::header::DATE);
+        captured.sent_at = date.and_then(|value| parse_date(value.as_bytes()));
         Ok(captured)
     }
 
@@ -139,9 +139,10 @@ impl CapturedRequest {
             _ => {
                 let name = name.trim_start_matches(':');
                 let name = if name == "authority" { "host" } else { name };
-                let wrong = || Unreadable::new(format!("has a header {name:?} that can't be one"));
-                let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_error| wrong())?;
-                let value = HeaderValue::from_bytes(value).map_err(|_error| wrong())?;
+                let invalid =
+                    || Unreadable::new(format!("has a header {name:?} that can't be one"));
+                let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_error| invalid())?;
+                let value = HeaderValue::from_bytes(value).map_err(|_error| invalid())?;
                 self.headers.append(name, value);
             }
         }
@@ -158,7 +159,7 @@ impl CapturedRequest {
     }
 
     /// Returns the part of the captured request's URL before the path, if the capture has that.
-    pub(super) fn base(&self) -> Option<String> {
+    pub(super) fn base_url(&self) -> Option<String> {
         let (scheme, rest) = self.url.as_deref()?.split_once("://")?;
         Some(format!("{scheme}://{}", rest.split('/').next()?))
     }

@@ -5,9 +5,8 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use secrecy::ExposeSecret as _;
 
 use super::{
-    body_changes,
+    body_changes, build_verifier,
     lookup::{AuthKeys, secret},
-    verifier,
 };
 use api::ingestor::Auth;
 use judge::verify_any_body;
@@ -16,10 +15,10 @@ use verify::{Bad, EndpointInfo, Rejected, Request, SecretBytes, Verifier};
 /// Everything with which a request is verified, to find out why its signature doesn't fit.
 pub(super) struct Diagnosis<'a> {
     pub(super) entries: &'a [(&'a Auth, &'a AuthKeys)],
-    pub(super) place: EndpointInfo<'a>,
+    pub(super) info: EndpointInfo<'a>,
     /// Part before the path, such as `https://example.com`, of the URL to which the sender sent the request.
     /// `None`: the recorded request has only the path.
-    pub(super) base: Option<String>,
+    pub(super) base_url: Option<String>,
     pub(super) verifiers: &'a [Verifier],
 }
 
@@ -71,7 +70,7 @@ impl Diagnosis<'_> {
         if fits(request.body) {
             return None;
         }
-        body_changes::explain(request.body, fits)
+        body_changes::find_signed_body(request.body, fits)
     }
 
     /// Returns the request as if it were verified at the time at which its signature was fresh.
@@ -86,7 +85,7 @@ impl Diagnosis<'_> {
     }
 
     /// Returns the first usual mistake whose correction makes the signature fit.
-    pub(super) fn find(&self, request: &Request<'_>) -> Option<Cause> {
+    pub(super) fn find_cause(&self, request: &Request<'_>) -> Option<Cause> {
         let fresh = self.at_signing_time(request);
         let Err(refused) = verify_any_body(self.verifiers, &fresh, &[]) else {
             return Some(Cause::Time(request.now.saturating_sub(fresh.now)));
@@ -100,20 +99,20 @@ impl Diagnosis<'_> {
     }
 
     fn changed_body(&self, request: &Request<'_>) -> Option<Cause> {
-        let covers = |verifier: &Verifier| !verifier.about().blind.contains(&Bad::Tampered);
-        if !self.verifiers.iter().any(covers) {
+        let signs_body = |verifier: &Verifier| !verifier.about().blind.contains(&Bad::Tampered);
+        if !self.verifiers.iter().any(signs_body) {
             return None;
         }
         let fits = |body: &[u8]| {
             verify_any_body(self.verifiers, &Request { body, ..*request }, &[]).is_ok()
         };
-        body_changes::explain(request.body, fits).map(|(how, _)| Cause::Body(how))
+        body_changes::find_signed_body(request.body, fits).map(|(change, _)| Cause::Body(change))
     }
 
     fn mistyped_secret(&self, request: &Request<'_>) -> Option<Cause> {
-        let explains = |(_, mistake): &&Mistake| {
+        let explains = |(_, correct): &&Mistake| {
             let values = |keys: &AuthKeys| -> Vec<SecretBytes> {
-                let corrected = |value: &SecretBytes| mistake(value.expose_secret()).map(secret);
+                let corrected = |value: &SecretBytes| correct(value.expose_secret()).map(secret);
                 match keys {
                     AuthKeys::Object(values) => values.values().filter_map(corrected).collect(),
                     AuthKeys::Values(values) => values.iter().filter_map(corrected).collect(),
@@ -122,11 +121,11 @@ impl Diagnosis<'_> {
             };
             let mut entries = self.entries.iter();
             entries.any(|(auth, keys)| {
-                fits(self.place, auth, &AuthKeys::Values(values(keys)), request)
+                entry_accepts(self.info, auth, &AuthKeys::Values(values(keys)), request)
             })
         };
         let found = MISTAKES.iter().find(explains);
-        found.map(|(what, _)| Cause::Secret(what))
+        found.map(|(description, _)| Cause::Secret(description))
     }
 
     fn other_signed_url(&self, request: &Request<'_>) -> Option<Cause> {
@@ -135,19 +134,25 @@ impl Diagnosis<'_> {
         let hosts = host
             .into_iter()
             .flat_map(|host| ["https", "http"].map(|scheme| format!("{scheme}://{host}")));
-        let mut bases = self.base.clone().into_iter().chain(hosts);
+        let mut bases = self.base_url.clone().into_iter().chain(hosts);
         let is_signed = |base: &String| {
-            let place = EndpointInfo {
+            let info = EndpointInfo {
                 public_url: base,
-                ..self.place
+                ..self.info
             };
             let mut entries = self.entries.iter();
-            entries.any(|(auth, keys)| fits(place, auth, keys, request))
+            entries.any(|(auth, keys)| entry_accepts(info, auth, keys, request))
         };
         bases.find(is_signed).map(Cause::Url)
     }
 }
 
-fn fits(place: EndpointInfo<'_>, auth: &Auth, keys: &AuthKeys, request: &Request<'_>) -> bool {
-    verifier(place, auth, keys).is_ok_and(|made| verify_any_body(&[made], request, &[]).is_ok())
+fn entry_accepts(
+    info: EndpointInfo<'_>,
+    auth: &Auth,
+    keys: &AuthKeys,
+    request: &Request<'_>,
+) -> bool {
+    build_verifier(info, auth, keys)
+        .is_ok_and(|verifier| verify_any_body(&[verifier], request, &[]).is_ok())
 }

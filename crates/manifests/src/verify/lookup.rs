@@ -68,27 +68,30 @@ impl ObjectSource {
             .map_err(|error| Failure::usage(format!("read {name}: {error}")))?;
         let documents = documents::read(&Input { name, text }).map_err(Failure::usage)?;
         Ok(Self::File(
-            documents.into_iter().map(|it| it.object).collect(),
+            documents
+                .into_iter()
+                .map(|document| document.object)
+                .collect(),
         ))
     }
 
     /// Returns the Ingestor with the name `named`, or without a name the one whose endpoint has the path; `None`:
     /// there is none.
-    pub(super) async fn ingestor(
+    pub(super) async fn find_ingestor(
         &self,
-        named: Option<&str>,
+        reference: Option<&str>,
         path: Option<(&str, &str)>,
     ) -> Result<Option<Ingestor>, Failure> {
-        if let Some(named) = named {
-            let (namespace, name) = named.split_once('/').unwrap_or(("default", named));
+        if let Some(reference) = reference {
+            let (namespace, name) = reference.split_once('/').unwrap_or(("default", reference));
             if ![namespace, name].into_iter().all(is_name) {
-                return Err(Failure::usage(Error::Name(named.to_owned())));
+                return Err(Failure::usage(Error::Name(reference.to_owned())));
             }
-            let found = self.object("ingestor", namespace, name).await?;
+            let found = self.get_object("ingestor", namespace, name).await?;
             let missing = || Failure::usage(Error::NoIngestor(format!("{namespace}/{name}")));
             return Ok(Some(parse_ingestor(found.ok_or_else(missing)?)?));
         }
-        let all = match self {
+        let ingestors = match self {
             Self::File(objects) => {
                 let ours = objects.iter().filter(|object| kind(object) == "Ingestor");
                 ours.cloned()
@@ -107,21 +110,21 @@ impl ObjectSource {
             }
         };
         // A file often has one, and a request bin another path than the endpoint.
-        if let ([one], Self::File(_)) = (all.as_slice(), self) {
-            return Ok(Some(one.clone()));
+        if let ([only], Self::File(_)) = (ingestors.as_slice(), self) {
+            return Ok(Some(only.clone()));
         }
         let Some(path) = path else {
-            let unclear = Error::Ambiguous("the file has several Ingestors, or none");
-            return Err(Failure::usage(unclear));
+            let ambiguous = Error::Ambiguous("the file has several Ingestors, or none");
+            return Err(Failure::usage(ambiguous));
         };
         // The oldest has the path.
-        let owner = paths::owners(&all);
-        let asks = |ingestor: &&Ingestor| paths::path_of(ingestor) == Some(path);
-        let owns = |ingestor: &&Ingestor| owner.conflict(ingestor).is_none();
-        Ok(all.iter().filter(asks).find(owns).cloned())
+        let owners = paths::owners(&ingestors);
+        let wants_path = |ingestor: &&Ingestor| paths::path_of(ingestor) == Some(path);
+        let owns_path = |ingestor: &&Ingestor| owners.conflict(ingestor).is_none();
+        Ok(ingestors.iter().filter(wants_path).find(owns_path).cloned())
     }
 
-    async fn object(
+    async fn get_object(
         &self,
         kind: &str,
         namespace: &str,
@@ -129,14 +132,14 @@ impl ObjectSource {
     ) -> Result<Option<Value>, Failure> {
         let client = match self {
             Self::File(objects) => {
-                let is_it = |object: &&Value| {
+                let is_wanted = |object: &&Value| {
                     let text = |pointer| object.pointer(pointer).and_then(Value::as_str);
-                    let of = text("/metadata/namespace").unwrap_or(namespace);
+                    let its_namespace = text("/metadata/namespace").unwrap_or(namespace);
                     self::kind(object).eq_ignore_ascii_case(kind)
                         && text("/metadata/name") == Some(name)
-                        && of == namespace
+                        && its_namespace == namespace
                 };
-                return Ok(objects.iter().find(is_it).cloned());
+                return Ok(objects.iter().find(is_wanted).cloned());
             }
             Self::Cluster(client) => client,
         };
@@ -144,9 +147,11 @@ impl ObjectSource {
             "ingestor" => Ingestor::url_path(&(), Some(namespace)),
             kind => format!("/api/v1/namespaces/{namespace}/{kind}s"),
         };
-        let what = format!("{kind} {namespace}/{name}");
-        let found = get_optional(client, what.clone(), format!("{collection}/{name}")).await;
-        found.map_err(|failure| Failure::usage(Error::Unreadable(what, Some(Box::new(failure)))))
+        let object_name = format!("{kind} {namespace}/{name}");
+        let found = get_optional(client, object_name.clone(), format!("{collection}/{name}")).await;
+        found.map_err(|failure| {
+            Failure::usage(Error::Unreadable(object_name, Some(Box::new(failure))))
+        })
     }
 
     /// Returns the keys with which an entry of an Ingestor's `auth` verifies requests.
@@ -164,14 +169,14 @@ impl ObjectSource {
             Source::ConfigMap(map) => ("configmap", &map.name),
             Source::Url(url) => return Ok(AuthKeys::Values(vec![secret(fetch_keys(url).await?)])),
         };
-        let what = format!("{kind} {namespace}/{name}");
-        match self.object(kind, &namespace, name).await? {
-            Some(object) => Ok(AuthKeys::Object(values(&object))),
+        let object_name = format!("{kind} {namespace}/{name}");
+        match self.get_object(kind, &namespace, name).await? {
+            Some(object) => Ok(AuthKeys::Object(secret_data(&object))),
             // Nobody puts the secrets into a file beside it.
             None if matches!(self, Self::File(_)) => {
-                Err(Failure::usage(Error::Unreadable(what, None)))
+                Err(Failure::usage(Error::Unreadable(object_name, None)))
             }
-            None => Ok(AuthKeys::Missing(what)),
+            None => Ok(AuthKeys::Missing(object_name)),
         }
     }
 }
@@ -179,8 +184,8 @@ impl ObjectSource {
 async fn fetch_keys(url: &str) -> Result<Vec<u8>, Failure> {
     let guard = fetch::Guard::new(fetch::Options::default());
     let answer = guard.get(url, FETCH_BOUNDS).await;
-    let away = |error| Failure::usage(Error::FetchFailed(url.to_owned(), Box::new(error)));
-    Ok(answer.map_err(away)?.to_vec())
+    let fetch_failed = |error| Failure::usage(Error::FetchFailed(url.to_owned(), Box::new(error)));
+    Ok(answer.map_err(fetch_failed)?.to_vec())
 }
 
 /// Gives the verifiers the public keys that they still need to check the request's signature. These are the keys
@@ -196,12 +201,12 @@ pub(super) async fn learn_public_keys(
             continue;
         };
         let mut texts: Vec<_> = given.iter().map(|text| text.expose_secret()).collect();
-        let found = if texts.is_empty() {
+        let fetched = if texts.is_empty() {
             fetch_keys(&url).await?
         } else {
             Vec::new()
         };
-        texts.push(&found);
+        texts.push(&fetched);
         // A text without a new key changes nothing.
         texts.retain(|text| verifier.learn(&url, text));
     }
@@ -219,7 +224,7 @@ fn parse_ingestor(mut object: Value) -> Result<Ingestor, Failure> {
 }
 
 /// Returns the values of a Secret or a `ConfigMap`.
-pub(crate) fn values(object: &Value) -> BTreeMap<String, SecretBytes> {
+pub(crate) fn secret_data(object: &Value) -> BTreeMap<String, SecretBytes> {
     let is_secret = kind(object) == "Secret";
     let (encoded, plain) = if is_secret {
         ("data", "stringData")
@@ -244,7 +249,7 @@ pub(crate) fn values(object: &Value) -> BTreeMap<String, SecretBytes> {
 
 /// Returns whether `text` can be the name of a Kubernetes object, and so a part of a URL.
 fn is_name(text: &str) -> bool {
-    let known =
+    let is_allowed =
         |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte);
-    !text.is_empty() && text.bytes().all(known) && !text.starts_with('.')
+    !text.is_empty() && text.bytes().all(is_allowed) && !text.starts_with('.')
 }

@@ -64,16 +64,16 @@ impl Report {
 impl Check {
     fn new(check: &'static str, verdict: Result<String, (Kind, &'static str, String)>) -> Self {
         let ok = verdict.is_ok();
-        let (wrong, text) = match verdict {
+        let (refusal, text) = match verdict {
             Ok(text) => (None, text),
             Err((kind, reason, text)) => (Some((kind, reason)), text),
         };
-        let advice = wrong.and_then(|(_, reason)| advice(reason));
+        let advice = refusal.and_then(|(_, reason)| general_advice(reason));
         Self {
             check,
             ok,
-            reason: wrong.map(|(_, reason)| reason),
-            status: wrong.map(|(kind, _)| kind.status().as_u16()),
+            reason: refusal.map(|(_, reason)| reason),
+            status: refusal.map(|(kind, _)| kind.status().as_u16()),
             text,
             advice: advice.map(str::to_owned),
         }
@@ -128,7 +128,7 @@ impl Check {
 }
 
 /// Returns general advice for the reason why a request is refused, if no closer cause is known.
-fn advice(reason: &str) -> Option<&'static str> {
+fn general_advice(reason: &str) -> Option<&'static str> {
     Some(match reason {
         "missing_signature" => {
             "give the sender the endpoint's secret; if it signs in another way, name that scheme in `auth`"

@@ -9,33 +9,36 @@ use ops::kube::accounts::CoreAccount;
 const ACCOUNTS: [&str; 2] = ["zen-source", "zen-remediator"];
 
 /// Returns what to do about each binding that gives a namespace's account rights elsewhere, and nothing if bindings may
-/// not be listed. `home` is the namespace of the cores.
-pub(super) async fn cross_namespace_notes(client: &kube::Client, home: &str) -> Vec<String> {
+/// not be listed. `fleet_namespace` is the namespace of the cores.
+pub(super) async fn cross_namespace_notes(
+    client: &kube::Client,
+    fleet_namespace: &str,
+) -> Vec<String> {
     let mut notes = Vec::new();
     for plural in ["clusterrolebindings", "rolebindings"] {
         let path = format!("/apis/rbac.authorization.k8s.io/v1/{plural}");
-        let found = list(client, plural, &path, |binding| {
-            Some(binding_notes(binding, home))
+        let listed = list(client, plural, &path, |binding| {
+            Some(binding_notes(binding, fleet_namespace))
         })
         .await;
-        notes.extend(found.unwrap_or_default().into_iter().flatten());
+        notes.extend(listed.unwrap_or_default().into_iter().flatten());
     }
     notes
 }
 
-fn binding_notes(binding: &Value, home: &str) -> Vec<String> {
-    let within = text_at(binding, "/metadata/namespace");
+fn binding_notes(binding: &Value, fleet_namespace: &str) -> Vec<String> {
+    let binding_namespace = text_at(binding, "/metadata/namespace");
     let subjects = binding.pointer("/subjects").and_then(Value::as_array);
     let subjects = subjects.into_iter().flatten().filter_map(|subject| {
         let (account, namespace) = (text_at(subject, "/name"), text_at(subject, "/namespace"));
-        let is_ours = text_at(subject, "/kind") == "ServiceAccount"
+        let is_cross_namespace = text_at(subject, "/kind") == "ServiceAccount"
             && ACCOUNTS.contains(&account)
-            && namespace != within;
-        let kind = if within.is_empty() { "ClusterRoleBinding" } else { "RoleBinding" };
+            && namespace != binding_namespace;
+        let kind = if binding_namespace.is_empty() { "ClusterRoleBinding" } else { "RoleBinding" };
         let name = text_at(binding, "/metadata/name");
-        let right = CoreAccount::elsewhere(account, namespace);
-        is_ours.then(|| format!(
-            "{kind} {name} gives {account} of namespace {namespace} rights outside of it, which everybody with the role `edit` there has, too: give them to {right} of namespace {home}"
+        let proper_account = CoreAccount::elsewhere(account, namespace);
+        is_cross_namespace.then(|| format!(
+            "{kind} {name} gives {account} of namespace {namespace} rights outside of it, which everybody with the role `edit` there has, too: give them to {proper_account} of namespace {fleet_namespace}"
         ))
     });
     subjects.collect()

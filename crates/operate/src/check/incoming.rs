@@ -21,7 +21,7 @@ const HOOKS_PORT: &str = "hooks";
 const MAX_LISTED: usize = 10;
 
 /// Checks whether the Services that the Helm chart has made for senders of webhooks lead to ready gateways.
-pub(super) async fn services(fleet_client: &FleetClient) -> Vec<Finding> {
+pub(super) async fn check_services(fleet_client: &FleetClient) -> Vec<Finding> {
     match list_services_and_slices(fleet_client).await {
         Ok((services, slices)) => judge_services(services, &slices),
         // The API of `dev` has no Services.
@@ -56,8 +56,8 @@ async fn list_services_and_slices(
 fn judge_services(services: Vec<String>, slices: &[ReadyEndpoints]) -> Vec<Finding> {
     let judge = |service: String| {
         // There is a slice for each family of addresses, and one for each hundred.
-        let of_it = slices.iter().filter(|(name, _)| *name == service);
-        let gateways: usize = of_it.map(|(_, ready)| ready).sum();
+        let its_slices = slices.iter().filter(|(name, _)| *name == service);
+        let gateways: usize = its_slices.map(|(_, ready)| ready).sum();
         let plural = if gateways == 1 { "" } else { "s" };
         finding(
             gateways > 0,
@@ -84,30 +84,34 @@ fn ready_endpoints(slice: &Value) -> ReadyEndpoints {
     let service = text_at(slice, "/metadata/labels/kubernetes.io~1service-name");
     let endpoints = slice.get("endpoints").and_then(Value::as_array);
     // Absent means ready.
-    let is_ready = |it: &&Value| it.pointer("/conditions/ready") != Some(&Value::Bool(false));
+    let is_ready =
+        |endpoint: &&Value| endpoint.pointer("/conditions/ready") != Some(&Value::Bool(false));
     let ready = endpoints.into_iter().flatten().filter(is_ready).count();
     (service.to_owned(), ready)
 }
 
 /// Checks whether the webhook endpoints of all Ingestors accept events.
-pub(super) async fn endpoints(client: &Client) -> Result<Vec<Finding>, Failure> {
+pub(super) async fn check_endpoints(client: &Client) -> Result<Vec<Finding>, Failure> {
     let path = Ingestor::url_path(&(), None);
-    let read = |object: &Value| {
+    let parse = |object: &Value| {
         // One that can't be read is of another release.
         let ingestor = serde_json::from_value(object.clone()).ok()?;
         Endpoint::of(&ingestor)
     };
-    let all = list(client, "ingestors of all namespaces", &path, read).await?;
-    Ok(judge_endpoints(all))
+    let endpoints = list(client, "ingestors of all namespaces", &path, parse).await?;
+    Ok(judge_endpoints(endpoints))
 }
 
-fn judge_endpoints(all: Vec<Endpoint>) -> Vec<Finding> {
-    let open = all.iter().filter(|one| one.state == State::Open).count();
-    let summary = match all.len() {
+fn judge_endpoints(endpoints: Vec<Endpoint>) -> Vec<Finding> {
+    let open = endpoints
+        .iter()
+        .filter(|endpoint| endpoint.state == State::Open)
+        .count();
+    let summary = match endpoints.len() {
         0 => "there is no endpoint for senders yet".to_owned(),
         count => format!("{open} of {count} endpoints are open"),
     };
-    let closed = shut_out(all);
+    let closed = shut_out(endpoints);
     let more = closed.len().saturating_sub(MAX_LISTED);
     let mut findings: Vec<_> = closed
         .into_iter()
@@ -124,8 +128,8 @@ fn judge_endpoints(all: Vec<Endpoint>) -> Vec<Finding> {
     findings
 }
 
-fn closed_endpoint_finding(one: Endpoint) -> Finding {
-    let why = match one.state {
+fn closed_endpoint_finding(endpoint: Endpoint) -> Finding {
+    let why = match endpoint.state {
         State::Closed { reason, message } => format!("{reason}: {message}"),
         State::Open | State::Pending => String::new(),
     };
@@ -133,7 +137,7 @@ fn closed_endpoint_finding(one: Endpoint) -> Finding {
         namespace,
         ingestor,
         ..
-    } = one;
+    } = endpoint;
     Finding::failed(format!(
         "the endpoint of Ingestor {namespace}/{ingestor} accepts no events: {why}"
     ))

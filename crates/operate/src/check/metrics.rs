@@ -44,7 +44,7 @@ fn judge_metrics(name: &str, text: &str, now: i64, min_validity: Duration) -> Ve
     let days = |seconds: f64| seconds / 86_400.0;
     #[expect(clippy::cast_precision_loss, reason = "a time in seconds has 34 bits")]
     let now = now as f64;
-    for (metric, what) in [
+    for (metric, purpose) in [
         (
             "peer_certificate_expires_timestamp_seconds",
             "for its peers",
@@ -54,19 +54,24 @@ fn judge_metrics(name: &str, text: &str, now: i64, min_validity: Duration) -> Ve
             "for senders",
         ),
     ] {
-        if let Some(ends) = metric_value(text, metric).filter(|ends| *ends > 0.0) {
-            let left = ends - now;
+        if let Some(expires_at) = metric_value(text, metric).filter(|expires_at| *expires_at > 0.0)
+        {
+            let seconds_left = expires_at - now;
             let summary = format!(
-                "{name}: the certificate {what} expires in {:.1} days",
-                days(left)
+                "{name}: the certificate {purpose} expires in {:.1} days",
+                days(seconds_left)
             );
             let renew = format!("{summary}: renew it");
-            findings.push(finding(left >= min_validity.as_secs_f64(), summary, renew));
+            findings.push(finding(
+                seconds_left >= min_validity.as_secs_f64(),
+                summary,
+                renew,
+            ));
         }
     }
-    if let Some(works) = metric_value(text, "journal_available") {
+    if let Some(available) = metric_value(text, "journal_available") {
         findings.push(finding(
-            works > 0.0,
+            available > 0.0,
             format!("{name}: the journal accepts events"),
             format!("{name}: the journal accepts no events; the gateway's log says why"),
         ));
@@ -76,10 +81,10 @@ fn judge_metrics(name: &str, text: &str, now: i64, min_validity: Duration) -> Ve
         metric_value(text, "journal_limit_bytes"),
     );
     if let (Some(used), Some(limit)) = sizes {
-        let part = if limit > 0.0 { used / limit } else { 0.0 };
-        let summary = format!("{name}: the journal is {:.0} % full", part * 100.0);
+        let ratio = if limit > 0.0 { used / limit } else { 0.0 };
+        let summary = format!("{name}: the journal is {:.0} % full", ratio * 100.0);
         let why = format!("{summary}: cores don't keep up, or Ingestors are paused or held");
-        findings.push(finding(part < FULL_RATIO, summary, why));
+        findings.push(finding(ratio < FULL_RATIO, summary, why));
     }
     let observations = (
         metric_value(text, "engine_observations"),
@@ -92,18 +97,18 @@ fn judge_metrics(name: &str, text: &str, now: i64, min_validity: Duration) -> Ve
         );
         findings.push(finding(stored < limit, summary, why));
     }
-    if let Some(ahead) = metric_value(text, "clock_offset_seconds") {
+    if let Some(offset) = metric_value(text, "clock_offset_seconds") {
         findings.push(finding(
-            ahead.abs() <= MAX_CLOCK_OFFSET,
+            offset.abs() <= MAX_CLOCK_OFFSET,
             format!("{name}: its clock is right"),
             format!(
-                "{name}: its clock differs by {ahead:+} s from the API server's: synchronise the machine's time"
+                "{name}: its clock differs by {offset:+} s from the API server's: synchronise the machine's time"
             ),
         ));
     }
-    if let Some(open) = metric_value(text, "fleet_gate_open") {
+    if let Some(gate_open) = metric_value(text, "fleet_gate_open") {
         findings.push(finding(
-            open > 0.0,
+            gate_open > 0.0,
             format!("{name}: it owns its buckets"),
             format!("{name}: it can't confirm that it owns its buckets, so it writes nothing: check its connection to the API server"),
         ));

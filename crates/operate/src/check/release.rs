@@ -13,14 +13,14 @@ pub(super) async fn list_chart_objects<T>(
     fleet_client: &FleetClient,
     collection: &str,
     components: &str,
-    read: impl Fn(&Value) -> Option<T>,
+    parse: impl Fn(&Value) -> Option<T>,
 ) -> Result<Vec<T>, Failure> {
     let FleetClient { client, names } = fleet_client;
     let (group, plural) = collection.rsplit_once('/').unwrap_or(("", collection));
     let namespace = &names.namespace;
     let selector = escape_query(&selector(components));
     let path = format!("{group}/namespaces/{namespace}/{plural}?labelSelector={selector}");
-    list(client, plural, &path, read).await
+    list(client, plural, &path, parse).await
 }
 
 /// Checks whether each Pod of cores and gateways runs, and by the current template.
@@ -56,27 +56,29 @@ fn judge_workload(kind: &str, object: &Value, is_new: bool) -> Finding {
     let name = text("/metadata/name");
     let containers = object.pointer("/spec/template/spec/containers");
     let first = containers.and_then(|all| all.get(0));
-    let image = first.and_then(|it| it.get("image")).and_then(Value::as_str);
+    let image = first
+        .and_then(|container| container.get("image"))
+        .and_then(Value::as_str);
     let image = image.unwrap_or("?");
-    let wanted = count("/spec/replicas").unwrap_or(1);
-    if wanted == 0 {
+    let desired = count("/spec/replicas").unwrap_or(1);
+    if desired == 0 {
         let why = format!("{kind} {name} has no Pods: kubectl scale {kind} {name} --replicas=1");
         return Finding::failed(why);
     }
     let is_observed =
         status("observedGeneration") >= count("/metadata/generation").unwrap_or_default();
     // A Deployment counts those of its template, and all that are still there.
-    let updated = match kind {
-        "deployment" => status("updatedReplicas") == wanted && status("replicas") == wanted,
+    let is_updated = match kind {
+        "deployment" => status("updatedReplicas") == desired && status("replicas") == desired,
         _ => is_new,
     };
     let ready = status("readyReplicas");
     finding(
-        is_observed && updated && ready == wanted,
+        is_observed && is_updated && ready == desired,
         format!("{kind} {name}: {ready} Pods run {image}"),
         format!(
-            "{kind} {name}: {ready} of {wanted} Pods are ready with {image}{}: kubectl describe pods shows the cause",
-            if is_observed && updated {
+            "{kind} {name}: {ready} of {desired} Pods are ready with {image}{}: kubectl describe pods shows the cause",
+            if is_observed && is_updated {
                 ""
             } else {
                 ", some of them still with the old template"

@@ -65,7 +65,7 @@ pub(super) async fn run(
         outcome = eviction.run(http, streams) => outcome,
         _ = signals.next() => Err(Error::Stopped.into()),
     };
-    super::clean(&eviction.fixture, &mut signals, streams).await?;
+    super::clean_up(&eviction.fixture, &mut signals, streams).await?;
     outcome.map(Some)
 }
 
@@ -78,26 +78,31 @@ async fn safe_target(
 ) -> Result<Target, Failure> {
     let target = pods.choose(kind, streams).await?;
     pods.check_evictable(&target).await?;
-    if target.others == 0 && !drill.args.accept_outage {
-        let (what, then) = match kind {
+    if target.peer_count == 0 && !drill.args.accept_outage {
+        let (role, consequence) = match kind {
             Kind::Gateway => ("gateway", "senders are refused"),
             Kind::Leader | Kind::Core => ("core", "events wait"),
         };
         let pod = target.name.clone();
-        return Err(Error::Alone { pod, what, then }.into());
+        return Err(Error::Alone {
+            pod,
+            what: role,
+            then: consequence,
+        }
+        .into());
     }
     Ok(target)
 }
 
 fn describe(target: &Target) -> String {
-    let (what, others) = match target.kind {
+    let (role, others) = match target.kind {
         Kind::Leader => ("leads the cores", "cores"),
         Kind::Core => ("is a core that doesn't lead", "cores"),
         Kind::Gateway => ("is a gateway", "gateways"),
     };
     format!(
-        "{} {what}. The fleet is healthy, no disruption budget forbids the eviction, and the number of {others} that can take over is {}",
-        target.name, target.others
+        "{} {role}. The fleet is healthy, no disruption budget forbids the eviction, and the number of {others} that can take over is {}",
+        target.name, target.peer_count
     )
 }
 
@@ -118,8 +123,8 @@ impl Eviction<'_> {
         for _ in 0..MAX_ATTEMPTS {
             let uid = self.fixture.create_ingestor(&mut report).await?;
             let bucket = Bucket::of(&IngestorUid(uid.into()));
-            let wanted = &self.target.buckets;
-            if wanted.is_empty() || wanted.contains(&bucket) {
+            let target_buckets = &self.target.buckets;
+            if target_buckets.is_empty() || target_buckets.contains(&bucket) {
                 return Ok(());
             }
             self.fixture.delete_ingestor().await?;
@@ -135,10 +140,12 @@ impl Eviction<'_> {
     ) -> Result<Report, Failure> {
         let (drill, pods, target) = (self.drill, self.pods, self.target);
         let args = drill.args;
-        let endpoint = drill.address(&self.fixture.await_endpoint().await?, streams)?;
-        let traffic = Traffic::new(http, drill.template(&endpoint), &drill.run);
+        let endpoint = drill.announce_endpoint(&self.fixture.await_endpoint().await?, streams)?;
+        let traffic = Traffic::new(http, drill.request_template(&endpoint), &drill.run_id);
         let clients = [pods.client.clone()];
-        traffic.begin(&clients, drill.events, args.rate).await?;
+        traffic
+            .warm_up(&clients, drill.events_namespace, args.rate)
+            .await?;
         let calm = traffic.now();
         tokio::time::sleep(args.calm).await;
 
@@ -155,14 +162,14 @@ impl Eviction<'_> {
 
         let limits = drill.limits();
         let over = traffic.now();
-        let most = limits.wait.unwrap_or(args.timeout);
+        let most = limits.max_wait.unwrap_or(args.timeout);
         traffic.finish(most).await;
-        traffic.record_listed(&self.fixture.observations().await?);
+        traffic.record_listed(&self.fixture.list_observations().await?);
         let timeline = Timeline {
-            calm,
-            disturbed,
-            whole,
-            over,
+            warmed_up_at: calm,
+            disturbed_at: disturbed,
+            recovered_at: whole,
+            ended_at: over,
         };
         let mut verdict = judge(&traffic.ledger(), &timeline, &limits);
         verdict.checks.push(self.recovery_finding(after, &missing));
@@ -198,7 +205,7 @@ impl Eviction<'_> {
         loop {
             // The judgement takes seconds, since it waits for the leader's next renewal.
             let looked = traffic.now();
-            let missing = match self.pods.missing(self.target, streams).await {
+            let missing = match self.pods.recovery_problems(self.target, streams).await {
                 Ok(missing) if missing.is_empty() => return (Some(looked), missing),
                 Ok(missing) => missing,
                 // The API server may be away for a moment.

@@ -19,13 +19,13 @@ use ops::kube::failure::Failure;
 pub(super) const NAME: &str = "zen-fabric-drill";
 
 /// Annotation on a drill's Ingestor: id of the drill that created it.
-const RUN: &str = "zen.io/drill";
+const RUN_ANNOTATION: &str = "zen.io/drill";
 /// Annotation on the Ingestor that a drill creates for its test events. Its value is a number that rises while the
 /// drill runs, by which other drills see that they must not remove the Ingestor.
-const BEAT: &str = "zen.io/drill-beat";
+const BEAT_ANNOTATION: &str = "zen.io/drill-beat";
 
 /// Interval at which a running drill raises the number in the annotation `zen.io/drill-beat` of its Ingestor.
-const BEAT_EVERY: Duration = Duration::from_secs(3);
+const BEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// Time without a change of `zen.io/drill-beat` after which another drill takes this one for killed, and removes
 /// its Ingestor. Two changes may fail.
 const STALE_AFTER: Duration = Duration::from_secs(10);
@@ -35,12 +35,12 @@ const OBSERVATION_TTL: u32 = 3_600;
 
 /// Longest wait until the gateways accept events for the Ingestor that `zen-fabric drill` creates, so that its test
 /// events have an endpoint of their own. Gateways know of the Ingestor at once, and of its Secret within 2 s.
-const SERVED_WITHIN: Duration = Duration::from_secs(30);
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Maximum number of attempts to remove the drill's Observations, in case more come.
-const SWEEPS: u32 = 20;
-const SWEEP_EVERY: Duration = Duration::from_millis(500);
+const MAX_SWEEPS: u32 = 20;
+const SWEEP_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
@@ -51,7 +51,7 @@ pub(super) enum Error {
     )]
     Foreign { namespace: String },
     #[error(
-        "no gateway serves the Ingestor {namespace}/{NAME} after {SERVED_WITHIN:?}: {why}. Gateways read Secrets only where a RoleBinding allows it: apply deploy/rbac/secrets.yaml there, or choose another --events-namespace"
+        "no gateway serves the Ingestor {namespace}/{NAME} after {READY_TIMEOUT:?}: {why}. Gateways read Secrets only where a RoleBinding allows it: apply deploy/rbac/secrets.yaml there, or choose another --events-namespace"
     )]
     NotServed { namespace: String, why: String },
     #[error("make the Ingestor of the drill")]
@@ -63,7 +63,7 @@ pub(super) struct Fixture {
     client: Client,
     namespace: String,
     /// Random id of this drill, by which it recognizes the objects that it has created.
-    run: String,
+    run_id: String,
     secret: SecretString,
     /// Regions that may store the drill's events, the first by preference. Empty: only this cluster stores them.
     regions: Vec<String>,
@@ -82,7 +82,7 @@ impl Fixture {
         Self {
             client,
             namespace: namespace.to_owned(),
-            run: run.to_owned(),
+            run_id: run.to_owned(),
             secret,
             regions,
         }
@@ -97,9 +97,9 @@ impl Fixture {
         loop {
             let uri = self.ingestors_path();
             let object = self.object_name("ingestor");
-            let ingestor = ingestor(&self.run, &self.regions);
+            let ingestor = ingestor_manifest(&self.run_id, &self.regions);
             match cluster::create(&self.client, object, uri, &ingestor).await {
-                Ok(made) => return Ok(text_at(&made, "/metadata/uid").to_owned()),
+                Ok(created) => return Ok(text_at(&created, "/metadata/uid").to_owned()),
                 Err(failure) if failure.cause.code() == Some(409) => {
                     self.remove_stale(progress).await?;
                 }
@@ -154,17 +154,17 @@ impl Fixture {
         let uri = self.secrets_path();
         cluster::create(&self.client, self.object_name("secret"), uri, &secret).await?;
         let mut why = "it has no status".to_owned();
-        let served = async {
+        let polling = async {
             loop {
                 let stored = self.stored_ingestor().await?.unwrap_or_default();
-                match endpoint(&stored) {
+                match served_url(&stored) {
                     Ok(url) => return Ok::<_, Error>(url),
                     Err(reason) => why = reason,
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
-        match tokio::time::timeout(SERVED_WITHIN, served).await {
+        match tokio::time::timeout(READY_TIMEOUT, polling).await {
             Ok(url) => url,
             Err(_elapsed) => Err(Error::NotServed {
                 namespace: self.namespace.clone(),
@@ -179,19 +179,20 @@ impl Fixture {
     pub(super) async fn heartbeat(&self) {
         let uri = format!("{}/{NAME}", self.ingestors_path());
         for number in 1_u64.. {
-            tokio::time::sleep(BEAT_EVERY).await;
-            let body = json!({ "metadata": { "annotations": { BEAT: number.to_string() } } });
+            tokio::time::sleep(BEAT_INTERVAL).await;
+            let body =
+                json!({ "metadata": { "annotations": { BEAT_ANNOTATION: number.to_string() } } });
             let object = self.object_name("ingestor");
-            let beaten = cluster::merge_patch(&self.client, object, uri.clone(), &body).await;
-            if beaten.is_err_and(|failure| failure.cause.code() == Some(404)) {
+            let patched = cluster::merge_patch(&self.client, object, uri.clone(), &body).await;
+            if patched.is_err_and(|failure| failure.cause.code() == Some(404)) {
                 return;
             }
         }
     }
 
     /// Returns the UIDs and event ids of all Observations of the drill that are stored.
-    pub(super) async fn observations(&self) -> Result<Vec<(String, String)>, Failure> {
-        let read = |object: &Value| {
+    pub(super) async fn list_observations(&self) -> Result<Vec<(String, String)>, Failure> {
+        let parse = |object: &Value| {
             let id = object.pointer("/metadata/annotations/zen.io~1event-id")?;
             Some((
                 text_at(object, "/metadata/uid").to_owned(),
@@ -199,13 +200,13 @@ impl Fixture {
             ))
         };
         let object = self.object_name("observations of");
-        cluster::list(&self.client, &object, &self.observations_path(), read).await
+        cluster::list(&self.client, &object, &self.observations_path(), parse).await
     }
 
     /// Removes all objects with the drill's name, if this drill has created them.
     pub(super) async fn remove(&self) -> Result<(), Failure> {
         match self.stored_ingestor().await? {
-            Some(stored) if run_id(&stored) == self.run => self.remove_all().await,
+            Some(stored) if run_id(&stored) == self.run_id => self.remove_all().await,
             Some(_) | None => Ok(()),
         }
     }
@@ -213,11 +214,11 @@ impl Fixture {
     async fn remove_all(&self) -> Result<(), Failure> {
         // The Ingestor goes last: as long as it is there, the next drill knows that something is left.
         self.remove_secret().await?;
-        for _ in 0..SWEEPS {
+        for _ in 0..MAX_SWEEPS {
             let object = self.object_name("observations of");
             cluster::delete(&self.client, object, self.observations_path()).await?;
-            tokio::time::sleep(SWEEP_EVERY).await;
-            if self.observations().await?.is_empty() {
+            tokio::time::sleep(SWEEP_INTERVAL).await;
+            if self.list_observations().await?.is_empty() {
                 break;
             }
         }
@@ -248,19 +249,19 @@ impl Fixture {
 
     /// Returns the API server's URL path for a list of the Observations of the drill's events.
     fn observations_path(&self) -> String {
-        let all = Observation::url_path(&(), Some(&self.namespace));
-        format!("{all}?labelSelector={}", escape_query(&selector()))
+        let collection = Observation::url_path(&(), Some(&self.namespace));
+        format!("{collection}?labelSelector={}", escape_query(&selector()))
     }
 }
 
 /// Returns the manifest of a drill's Ingestor. It has no namespace: the path of the request decides on that.
-fn ingestor(run: &str, regions: &[String]) -> Value {
+fn ingestor_manifest(run: &str, regions: &[String]) -> Value {
     let mut ingestor = json!({
         "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
         "metadata": {
             "name": NAME,
             "labels": { "app.kubernetes.io/managed-by": NAME },
-            "annotations": { RUN: run, BEAT: "0" },
+            "annotations": { RUN_ANNOTATION: run, BEAT_ANNOTATION: "0" },
         },
         "spec": {
             "source": { "webhook": { "auth": [{ "github": { "secretRef": { "name": NAME } } }] } },
@@ -294,7 +295,7 @@ fn beat_count(ingestor: &Value) -> &str {
 }
 
 /// Returns the URL of an Ingestor's endpoint, or why it isn't served.
-fn endpoint(ingestor: &Value) -> Result<String, String> {
+fn served_url(ingestor: &Value) -> Result<String, String> {
     let conditions = ingestor.pointer("/status/conditions");
     let conditions = conditions.and_then(Value::as_array).into_iter().flatten();
     for wanted in ["Accepted", "Ready"] {
@@ -320,7 +321,7 @@ mod tests {
     fn unserved_ingestor_gives_reason() {
         let mut ingestor = json!({ "status": {} });
         assert_eq!(
-            endpoint(&ingestor).unwrap_err(),
+            served_url(&ingestor).unwrap_err(),
             "no core has reported on it"
         );
         ingestor["status"] = json!({
@@ -330,16 +331,17 @@ mod tests {
                 { "type": "Ready", "status": "False", "message": "no secret" },
             ],
         });
-        assert_eq!(endpoint(&ingestor).unwrap_err(), "no secret");
+        assert_eq!(served_url(&ingestor).unwrap_err(), "no secret");
         ingestor["status"]["conditions"][1]["status"] = "True".into();
-        assert_eq!(endpoint(&ingestor).unwrap(), "http://a/hooks/b/c");
+        assert_eq!(served_url(&ingestor).unwrap(), "http://a/hooks/b/c");
     }
 
     #[test]
     fn drill_ingestor_is_valid() {
         let regions = ["eu", "us"].map(str::to_owned);
         for regions in [&regions[..], &[]] {
-            let ingestor: Ingestor = serde_json::from_value(ingestor("run", regions)).unwrap();
+            let ingestor: Ingestor =
+                serde_json::from_value(ingestor_manifest("run", regions)).unwrap();
             assert_eq!(ingestor.spec.placement.is_some(), !regions.is_empty());
             assert_eq!(run_id(&serde_json::to_value(&ingestor).unwrap()), "run");
         }

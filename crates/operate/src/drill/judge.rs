@@ -20,13 +20,13 @@ const MAX_LISTED: usize = 5;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Timeline {
     /// Time at which the measurement began, after a warm-up at whose end every event was accepted.
-    pub(super) calm: Duration,
+    pub(super) warmed_up_at: Duration,
     /// Time at which the drill began to disturb the fleet, that is, to evict a Pod or to drain the region.
-    pub(super) disturbed: Duration,
+    pub(super) disturbed_at: Duration,
     /// Time at which the fleet had recovered from the disturbance. `None`: it didn't recover in time.
-    pub(super) whole: Option<Duration>,
+    pub(super) recovered_at: Option<Duration>,
     /// Time at which the drill stopped measuring, after the fleet had recovered or had failed to do so in time.
-    pub(super) over: Duration,
+    pub(super) ended_at: Duration,
 }
 
 /// Limits for what senders may notice while `zen-fabric drill` evicts a Pod or drains a region on purpose. If one
@@ -34,11 +34,11 @@ pub(super) struct Timeline {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Limits {
     /// Maximum number of requests that aren't accepted.
-    pub(super) refused: Option<u64>,
+    pub(super) max_refused: Option<u64>,
     /// Longest time between two answers that accept an event.
-    pub(super) gap: Option<Duration>,
+    pub(super) max_gap: Option<Duration>,
     /// Longest time that a test event may take from its request until its Observation is seen.
-    pub(super) wait: Option<Duration>,
+    pub(super) max_wait: Option<Duration>,
 }
 
 /// Effects on senders in one part of a drill: before, during or after the disturbance of the fleet. Times are in
@@ -80,27 +80,29 @@ impl Verdict {
         self.checks.iter().all(|check| check.ok)
     }
 
-    fn parts(&self) -> impl Iterator<Item = &Figures> {
+    fn phases(&self) -> impl Iterator<Item = &Figures> {
         [&self.before, &self.during].into_iter().chain(&self.after)
     }
 }
 
 /// Judges how the fleet did in a drill, by the events that were recorded.
 pub(super) fn judge(ledger: &Ledger, timeline: &Timeline, limits: &Limits) -> Verdict {
-    let whole = timeline.whole.unwrap_or(timeline.over);
-    let part = |from, to| figures(ledger.events(), from, to);
+    let recovered_at = timeline.recovered_at.unwrap_or(timeline.ended_at);
+    let phase = |from, to| figures(ledger.events(), from, to);
     let mut verdict = Verdict {
-        before: part(timeline.calm, timeline.disturbed),
-        during: part(timeline.disturbed, whole),
-        after: timeline.whole.map(|whole| part(whole, timeline.over)),
+        before: phase(timeline.warmed_up_at, timeline.disturbed_at),
+        during: phase(timeline.disturbed_at, recovered_at),
+        after: timeline
+            .recovered_at
+            .map(|recovered_at| phase(recovered_at, timeline.ended_at)),
         checks: Vec::new(),
     };
     verdict.checks = vec![
-        check_none_lost(ledger.events(), timeline.calm),
+        check_none_lost(ledger.events(), timeline.warmed_up_at),
         check_none_doubled(ledger.events()),
-        check_refusals(&verdict, limits.refused),
-        check_longest_gap(&verdict, limits.gap),
-        check_longest_wait(&verdict, limits.wait),
+        check_refusals(&verdict, limits.max_refused),
+        check_longest_gap(&verdict, limits.max_gap),
+        check_longest_wait(&verdict, limits.max_wait),
     ];
     verdict
 }
@@ -108,65 +110,68 @@ pub(super) fn judge(ledger: &Ledger, timeline: &Timeline, limits: &Limits) -> Ve
 /// Measures what senders noticed in one part of a drill. The part has the events that were sent from `from` to before
 /// `to`. The longest time without an accepted event may have begun before `from`, but is counted only up to `to`.
 fn figures(events: &[Event], from: Duration, to: Duration) -> Figures {
-    let mut found = Figures::default();
-    let (mut answers, mut waits) = (Samples::default(), Samples::default());
+    let mut figures = Figures::default();
+    let (mut answer_times, mut observation_times) = (Samples::default(), Samples::default());
     for event in events {
-        if event.sent < from || event.sent >= to {
+        if event.sent_at < from || event.sent_at >= to {
             continue;
         }
-        found.sent += 1;
+        figures.sent += 1;
         let answer = event.answer.as_ref();
-        answers.extend(answer.map(|answer| millis(answer.at.saturating_sub(event.sent))));
-        if event.accepted().is_some() {
-            found.accepted += 1;
+        answer_times.extend(answer.map(|answer| millis(answer.at.saturating_sub(event.sent_at))));
+        if event.accepted_at().is_some() {
+            figures.accepted += 1;
             let seen = event.observations.iter().map(|seen| seen.at).min();
-            waits.extend(seen.map(|at| millis(at.saturating_sub(event.sent))));
+            observation_times.extend(seen.map(|at| millis(at.saturating_sub(event.sent_at))));
         } else {
-            let why = event.refused().unwrap_or("no answer").to_owned();
-            *found.refused.entry(why).or_default() += 1;
+            let why = event.refusal().unwrap_or("no answer").to_owned();
+            *figures.refused.entry(why).or_default() += 1;
         }
     }
-    found.slowest_answer = answers.summary().map(|summary| summary.max);
-    found.longest_gap = longest_gap(events, from, to).map(millis);
-    found.to_observation = waits.summary();
-    found
+    figures.slowest_answer = answer_times.summary().map(|summary| summary.max);
+    figures.longest_gap = longest_gap(events, from, to).map(millis);
+    figures.to_observation = observation_times.summary();
+    figures
 }
 
 fn longest_gap(events: &[Event], from: Duration, to: Duration) -> Option<Duration> {
-    let mut accepted: Vec<Duration> = events.iter().filter_map(Event::accepted).collect();
-    accepted.sort_unstable();
+    let mut accept_times: Vec<Duration> = events.iter().filter_map(Event::accepted_at).collect();
+    accept_times.sort_unstable();
     let mut longest = None;
-    let mut last = None;
-    let ends = accepted.into_iter().filter(|at| *at < to).chain([to]);
+    let mut previous = None;
+    let ends = accept_times.into_iter().filter(|at| *at < to).chain([to]);
     for at in ends {
-        if let Some(last) = last.filter(|_| at >= from) {
-            longest = longest.max(Some(at.saturating_sub(last)));
+        if let Some(previous) = previous.filter(|_| at >= from) {
+            longest = longest.max(Some(at.saturating_sub(previous)));
         }
-        last = Some(at);
+        previous = Some(at);
     }
     longest
 }
 
 /// Checks that every accepted event has an Observation, also those of the warm-up, which no other figure counts.
-fn check_none_lost(events: &[Event], calm: Duration) -> Finding {
-    let accepted = events.iter().filter(|event| event.accepted().is_some());
-    let early = accepted.clone().filter(|event| event.sent < calm).count();
+fn check_none_lost(events: &[Event], warmed_up_at: Duration) -> Finding {
+    let accepted = events.iter().filter(|event| event.accepted_at().is_some());
+    let from_warm_up = accepted
+        .clone()
+        .filter(|event| event.sent_at < warmed_up_at)
+        .count();
     let lost = event_numbers(events, |event| {
-        event.accepted().is_some() && event.observations.is_empty()
+        event.accepted_at().is_some() && event.observations.is_empty()
     });
     let count = accepted.count();
-    let all = match early {
+    let description = match from_warm_up {
         0 => format!("{count} accepted events"),
-        _ => format!("{count} accepted events ({early} from the warm-up)"),
+        _ => format!("{count} accepted events ({from_warm_up} from the warm-up)"),
     };
     finding(
         lost.is_empty() && count > 0,
-        format!("each of the {all} has its Observation"),
+        format!("each of the {description} has its Observation"),
         if count == 0 {
             "no event was accepted, so it isn't known whether any is lost".to_owned()
         } else {
             format!(
-                "{} of the {all} have no Observation: {}",
+                "{} of the {description} have no Observation: {}",
                 lost.len(),
                 list_events(&lost)
             )
@@ -188,47 +193,47 @@ fn check_none_doubled(events: &[Event]) -> Finding {
 }
 
 fn check_refusals(verdict: &Verdict, limit: Option<u64>) -> Finding {
-    let count: u64 = verdict.parts().map(Figures::refusals).sum();
-    let sent: u64 = verdict.parts().map(|part| part.sent).sum();
+    let count: u64 = verdict.phases().map(Figures::refusals).sum();
+    let sent: u64 = verdict.phases().map(|phase| phase.sent).sum();
     let text = if count == 0 {
         format!("all {sent} requests were accepted")
     } else {
         format!("{count} of {sent} requests were not accepted")
     };
-    let most = limit.unwrap_or_default();
-    let wrong = format!("{text}; at most {most} may be refused");
+    let max = limit.unwrap_or_default();
+    let wrong = format!("{text}; at most {max} may be refused");
     finding(limit.is_none_or(|limit| count <= limit), text, wrong)
 }
 
 fn check_longest_gap(verdict: &Verdict, limit: Option<Duration>) -> Finding {
-    let longest = verdict.parts().filter_map(|part| part.longest_gap);
+    let longest = verdict.phases().filter_map(|phase| phase.longest_gap);
     let what = "the longest gap between two accepted events was";
     check_limit(what, longest.reduce(f64::max), limit)
 }
 
 fn check_longest_wait(verdict: &Verdict, limit: Option<Duration>) -> Finding {
-    let waits = verdict.parts().filter_map(|part| part.to_observation);
+    let waits = verdict.phases().filter_map(|phase| phase.to_observation);
     let longest = waits.map(|summary| summary.max).reduce(f64::max);
     check_limit("the longest way to an Observation took", longest, limit)
 }
 
-fn check_limit(what: &str, found: Option<f64>, limit: Option<Duration>) -> Finding {
-    let Some(found) = found else {
+fn check_limit(what: &str, measured: Option<f64>, limit: Option<Duration>) -> Finding {
+    let Some(measured) = measured else {
         return Finding::failed(format!("{what} nothing that could be measured"));
     };
-    let text = format!("{what} {}", format_millis(found));
-    let most = limit.map(millis);
+    let text = format!("{what} {}", format_millis(measured));
+    let max = limit.map(millis);
     let wrong = format!(
         "{text}; at most {} is allowed",
-        format_millis(most.unwrap_or(0.0))
+        format_millis(max.unwrap_or(0.0))
     );
-    finding(most.is_none_or(|most| found <= most), text, wrong)
+    finding(max.is_none_or(|max| measured <= max), text, wrong)
 }
 
-/// Returns the numbers of the drill's events for which `is` is true.
-fn event_numbers(events: &[Event], is: impl Fn(&Event) -> bool) -> Vec<usize> {
+/// Returns the numbers of the drill's events for which `predicate` is true.
+fn event_numbers(events: &[Event], predicate: impl Fn(&Event) -> bool) -> Vec<usize> {
     let all = events.iter().enumerate();
-    all.filter(|(_, event)| is(event))
+    all.filter(|(_, event)| predicate(event))
         .map(|(number, _)| number)
         .collect()
 }
@@ -265,16 +270,16 @@ mod tests {
     }
 
     const MARKS: Timeline = Timeline {
-        calm: at(1_000),
-        disturbed: at(2_000),
-        whole: Some(at(3_000)),
-        over: at(4_000),
+        warmed_up_at: at(1_000),
+        disturbed_at: at(2_000),
+        recovered_at: Some(at(3_000)),
+        ended_at: at(4_000),
     };
 
     const STRICT: Limits = Limits {
-        refused: Some(0),
-        gap: Some(at(500)),
-        wait: Some(at(300)),
+        max_refused: Some(0),
+        max_gap: Some(at(500)),
+        max_wait: Some(at(300)),
     };
 
     /// Returns the record of a drill in which senders notice nothing. An event is sent each 100 ms, accepted 10 ms
@@ -282,8 +287,8 @@ mod tests {
     fn good() -> Ledger {
         let mut ledger = Ledger::default();
         for sent in (0..4_000).step_by(100) {
-            let number = ledger.send(at(sent));
-            ledger.answer(number, at(sent + 10), None);
+            let number = ledger.record_request(at(sent));
+            ledger.record_answer(number, at(sent + 10), None);
             ledger.record_observation(number, &number.to_string(), at(sent + 30));
         }
         ledger
@@ -320,8 +325,8 @@ mod tests {
     fn loss_and_double_in_warm_up_are_named() {
         let mut ledger = good();
         ledger.record_observation(3, "another", at(900));
-        let number = ledger.send(at(3_990));
-        ledger.answer(number, at(3_995), None);
+        let number = ledger.record_request(at(3_990));
+        ledger.record_answer(number, at(3_995), None);
         let verdict = judge(&ledger, &MARKS, &STRICT);
         assert_eq!(
             wrong(&verdict),
@@ -337,15 +342,15 @@ mod tests {
     fn outage_breaks_limits_without_loss() {
         let mut ledger = Ledger::default();
         for sent in (0..4_000).step_by(100) {
-            let number = ledger.send(at(sent));
+            let number = ledger.record_request(at(sent));
             if (2_100..2_900).contains(&sent) {
-                ledger.answer(
+                ledger.record_answer(
                     number,
                     at(sent + 700),
                     Some("503 Service Unavailable".into()),
                 );
             } else {
-                ledger.answer(number, at(sent + 10), None);
+                ledger.record_answer(number, at(sent + 10), None);
                 ledger.record_observation(number, &number.to_string(), at(sent + 400));
             }
         }
@@ -368,14 +373,14 @@ mod tests {
     fn open_gap_counts_until_the_end() {
         let mut ledger = Ledger::default();
         for sent in [1_000, 1_900, 2_500, 3_500] {
-            let number = ledger.send(at(sent));
+            let number = ledger.record_request(at(sent));
             if sent < 2_000 {
-                ledger.answer(number, at(sent), None);
+                ledger.record_answer(number, at(sent), None);
                 ledger.record_observation(number, "one", at(sent));
             }
         }
         let timeline = Timeline {
-            whole: None,
+            recovered_at: None,
             ..MARKS
         };
         let verdict = judge(&ledger, &timeline, &Limits::default());

@@ -12,7 +12,7 @@ pub(super) struct Ledger {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Event {
-    pub(super) sent: Duration,
+    pub(super) sent_at: Duration,
     pub(super) answer: Option<Answer>,
     /// Observations that were made of the event: one, if all is well.
     pub(super) observations: Vec<SeenObservation>,
@@ -23,7 +23,7 @@ pub(super) struct Event {
 pub(super) struct Answer {
     pub(super) at: Duration,
     /// Reason why the event was not accepted; `None`: it was.
-    pub(super) refused: Option<String>,
+    pub(super) refusal: Option<String>,
 }
 
 /// An Observation of one of the drill's events, and the time at which it was first seen.
@@ -39,22 +39,22 @@ const ANSWER_GRACE: Duration = Duration::from_secs(1);
 
 impl Event {
     /// Returns when the sender got the answer that the event is stored.
-    pub(super) fn accepted(&self) -> Option<Duration> {
+    pub(super) fn accepted_at(&self) -> Option<Duration> {
         let answer = self.answer.as_ref()?;
-        answer.refused.is_none().then_some(answer.at)
+        answer.refusal.is_none().then_some(answer.at)
     }
 
     /// Returns why the event was refused, if it was.
-    pub(super) fn refused(&self) -> Option<&str> {
-        self.answer.as_ref()?.refused.as_deref()
+    pub(super) fn refusal(&self) -> Option<&str> {
+        self.answer.as_ref()?.refusal.as_deref()
     }
 }
 
 impl Ledger {
     /// Records one of the drill's events that is about to be sent, and returns its number.
-    pub(super) fn send(&mut self, now: Duration) -> usize {
+    pub(super) fn record_request(&mut self, now: Duration) -> usize {
         self.events.push(Event {
-            sent: now,
+            sent_at: now,
             answer: None,
             observations: Vec::new(),
         });
@@ -62,9 +62,9 @@ impl Ledger {
     }
 
     /// Records the answer to the event with this number, and the reason if it refuses the event.
-    pub(super) fn answer(&mut self, number: usize, now: Duration, refused: Option<String>) {
+    pub(super) fn record_answer(&mut self, number: usize, now: Duration, refusal: Option<String>) {
         if let Some(event) = self.events.get_mut(number) {
-            event.answer = Some(Answer { at: now, refused });
+            event.answer = Some(Answer { at: now, refusal });
         }
     }
 
@@ -88,25 +88,25 @@ impl Ledger {
     }
 
     /// Returns the number of the drill's accepted events that have no Observation yet.
-    pub(super) fn waiting(&self) -> usize {
+    pub(super) fn unobserved_count(&self) -> usize {
         let events = self.events.iter();
         events
-            .filter(|event| event.accepted().is_some() && event.observations.is_empty())
+            .filter(|event| event.accepted_at().is_some() && event.observations.is_empty())
             .count()
     }
 
     /// Returns the time since the fleet last refused one of the drill's events, or since the first event if it has
     /// refused none. Zero while an event has waited for its answer for more than a second.
     pub(super) fn time_since_refusal(&self, now: Duration) -> Duration {
-        let trouble = |event: &&Event| match &event.answer {
-            Some(answer) => answer.refused.is_some(),
-            None => now.saturating_sub(event.sent) > ANSWER_GRACE,
+        let is_refused_or_overdue = |event: &&Event| match &event.answer {
+            Some(answer) => answer.refusal.is_some(),
+            None => now.saturating_sub(event.sent_at) > ANSWER_GRACE,
         };
-        let since = match self.events.iter().rfind(trouble) {
+        let refused_at = match self.events.iter().rfind(is_refused_or_overdue) {
             Some(last) => last.answer.as_ref().map_or(now, |answer| answer.at),
-            None => self.events.first().map_or(now, |event| event.sent),
+            None => self.events.first().map_or(now, |event| event.sent_at),
         };
-        now.saturating_sub(since)
+        now.saturating_sub(refused_at)
     }
 }
 
@@ -121,13 +121,13 @@ mod tests {
     #[test]
     fn repeated_observation_counts_once() {
         let mut ledger = Ledger::default();
-        let number = ledger.send(at(1));
-        ledger.answer(number, at(2), None);
-        assert_eq!(ledger.waiting(), 1);
+        let number = ledger.record_request(at(1));
+        ledger.record_answer(number, at(2), None);
+        assert_eq!(ledger.unobserved_count(), 1);
         ledger.record_observation(number, "a", at(3));
         ledger.record_observation(number, "a", at(9));
         ledger.record_observation(7, "b", at(9));
-        assert_eq!(ledger.waiting(), 0);
+        assert_eq!(ledger.unobserved_count(), 0);
         let [event] = ledger.events() else {
             panic!("one event was sent");
         };
@@ -147,13 +147,13 @@ mod tests {
             "nothing was sent"
         );
         for sent in [1_000, 2_000, 3_000] {
-            let number = ledger.send(at(sent));
-            ledger.answer(number, at(sent + 10), None);
+            let number = ledger.record_request(at(sent));
+            ledger.record_answer(number, at(sent + 10), None);
         }
         assert_eq!(ledger.time_since_refusal(at(4_000)), at(3_000));
-        ledger.answer(1, at(2_010), Some("503".to_owned()));
+        ledger.record_answer(1, at(2_010), Some("503".to_owned()));
         assert_eq!(ledger.time_since_refusal(at(4_000)), at(1_990));
-        ledger.send(at(4_000));
+        ledger.record_request(at(4_000));
         assert_eq!(
             ledger.time_since_refusal(at(4_500)),
             at(2_490),

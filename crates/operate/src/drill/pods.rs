@@ -18,10 +18,11 @@ use coordination::{names::PodName, records::MemberState};
 use ops::kube::failure::Failure;
 
 /// Label selector of the gateways' Pods, as the chart sets the labels.
-const GATEWAYS: &str = "app.kubernetes.io/name=zen-fabric,app.kubernetes.io/component=gateway";
+const GATEWAY_SELECTOR: &str =
+    "app.kubernetes.io/name=zen-fabric,app.kubernetes.io/component=gateway";
 
 /// Longest time that the leader gets to renew its Lease, which it does every 2 s.
-const RENEWED_WITHIN: Duration = Duration::from_secs(10);
+const LEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Longest time for which a drill repeats its request to evict a Pod while a `PodDisruptionBudget` forbids it. The
 /// budget may allow it soon, for example when another Pod that is just starting becomes ready.
@@ -46,7 +47,7 @@ pub(super) struct Target {
     /// UID of the Pod, since another Pod may come under the same name.
     uid: String,
     /// Number of working Pods of the same kind, which take over when the Pod is evicted.
-    pub(super) others: usize,
+    pub(super) peer_count: usize,
     /// Buckets that the Pod owns; a gateway has none.
     pub(super) buckets: BTreeSet<Bucket>,
 }
@@ -102,9 +103,9 @@ impl Pods<'_> {
         &self,
         streams: &mut Streams<'_>,
     ) -> Result<Vec<String>, CommandFailure> {
-        let findings = check::check_fleet(self.fleet_client, RENEWED_WITHIN, streams).await?;
-        let wrong = findings.into_iter().filter(|finding| !finding.ok);
-        Ok(wrong.map(|finding| finding.text).collect())
+        let findings = check::check_fleet(self.fleet_client, LEASE_TIMEOUT, streams).await?;
+        let failed = findings.into_iter().filter(|finding| !finding.ok);
+        Ok(failed.map(|finding| finding.text).collect())
     }
 
     /// Chooses the Pod that the drill evicts.
@@ -123,7 +124,7 @@ impl Pods<'_> {
             .await?
             .map(|(holder, _)| holder.pod);
         let name = choose_core(&fleet, kind, leader.as_ref()).ok_or(Error::OnlyLeader)?;
-        let Some(pod) = self.pod(&name.0).await? else {
+        let Some(pod) = self.get_pod(&name.0).await? else {
             let namespace = self.namespace.to_owned();
             let pod = name.0.to_string();
             return Err(Error::NoPod { namespace, pod });
@@ -134,7 +135,7 @@ impl Pods<'_> {
             kind,
             name: name.0.to_string(),
             uid: uid(&pod),
-            others: active_cores(&fleet).filter(|pod| **pod != name).count(),
+            peer_count: active_cores(&fleet).filter(|pod| **pod != name).count(),
             buckets: owned.map(|(bucket, _)| *bucket).collect(),
         })
     }
@@ -147,7 +148,7 @@ impl Pods<'_> {
             kind: Kind::Gateway,
             name,
             uid,
-            others: ready.len(),
+            peer_count: ready.len(),
             buckets: BTreeSet::new(),
         })
     }
@@ -155,11 +156,11 @@ impl Pods<'_> {
     /// Returns the name and UID of each gateway that is Ready and not ending.
     async fn ready_gateways(&self) -> Result<BTreeSet<(String, String)>, Failure> {
         let ready = |pod: &Value| is_ready(pod).then(|| (name(pod), uid(pod)));
-        let object = format!("pods {}/{GATEWAYS}", self.namespace);
+        let object = format!("pods {}/{GATEWAY_SELECTOR}", self.namespace);
         let uri = format!(
             "{}?labelSelector={}",
             self.collection_path(),
-            escape_query(GATEWAYS)
+            escape_query(GATEWAY_SELECTOR)
         );
         match cluster::list(self.client, &object, &uri, ready).await {
             // An API without Pods, such as that of `dev`.
@@ -168,7 +169,7 @@ impl Pods<'_> {
         }
     }
 
-    async fn pod(&self, pod: &str) -> Result<Option<Value>, Failure> {
+    async fn get_pod(&self, pod: &str) -> Result<Option<Value>, Failure> {
         let object = format!("pod {}/{pod}", self.namespace);
         let uri = format!("{}/{pod}", self.collection_path());
         cluster::get_optional(self.client, object, uri).await
@@ -189,8 +190,8 @@ impl Pods<'_> {
         let query = if dry_run { "?dryRun=All" } else { "" };
         let uri = format!("{}/{pod}/eviction{query}", self.collection_path());
         let object = format!("eviction {}/{pod}", self.namespace);
-        let asked = cluster::create(self.client, object, uri, &body).await;
-        asked.map(drop)
+        let created = cluster::create(self.client, object, uri, &body).await;
+        created.map(drop)
     }
 
     /// Checks whether the Pod may be evicted, without evicting it.
@@ -202,7 +203,7 @@ impl Pods<'_> {
 
     /// Evicts the Pod. While a `PodDisruptionBudget` forbids it, the request is repeated.
     pub(super) async fn evict(&self, target: &Target) -> Result<(), Error> {
-        let asking = async {
+        let retrying = async {
             loop {
                 match self.request_eviction(target, false).await {
                     Err(failure) if failure.cause.code() == Some(429) => {}
@@ -211,7 +212,7 @@ impl Pods<'_> {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
         };
-        let outcome = match tokio::time::timeout(EVICTION_TIMEOUT, asking).await {
+        let outcome = match tokio::time::timeout(EVICTION_TIMEOUT, retrying).await {
             Ok(outcome) => outcome,
             // One more attempt: its error says more than a timeout.
             Err(_elapsed) => self.request_eviction(target, false).await,
@@ -220,25 +221,25 @@ impl Pods<'_> {
     }
 
     /// Returns descriptions of what the fleet still lacks after the eviction. If there are none, it has recovered.
-    pub(super) async fn missing(
+    pub(super) async fn recovery_problems(
         &self,
         target: &Target,
         streams: &mut Streams<'_>,
     ) -> Result<Vec<String>, CommandFailure> {
-        let pod = self.pod(&target.name).await?;
+        let pod = self.get_pod(&target.name).await?;
         if pod.is_some_and(|pod| uid(&pod) == target.uid) {
             return Ok(vec![format!("{} is still ending", target.name)]);
         }
-        let (what, found) = match target.kind {
+        let (what, ready) = match target.kind {
             Kind::Gateway => ("gateways are Ready", self.ready_gateways().await?.len()),
             Kind::Leader | Kind::Core => {
                 let fleet = self.fleet_client.read(streams).await?;
                 ("cores are active", active_cores(&fleet).count())
             }
         };
-        let before = target.others + 1;
-        if found < before {
-            return Ok(vec![format!("{found} of {before} {what}")]);
+        let expected = target.peer_count + 1;
+        if ready < expected {
+            return Ok(vec![format!("{ready} of {expected} {what}")]);
         }
         self.health_problems(streams).await
     }
@@ -268,12 +269,12 @@ fn choose_core(fleet: &Fleet, kind: Kind, leader: Option<&PodName>) -> Option<Po
     if kind == Kind::Leader {
         return leader.cloned();
     }
-    let owned = |pod: &PodName| {
+    let bucket_count = |pod: &PodName| {
         let grants = fleet.map.grants.values();
         grants.filter(|grant| grant.owner.pod == *pod).count()
     };
     let others = active_cores(fleet).filter(|pod| Some(*pod) != leader);
-    others.max_by_key(|pod| owned(pod)).cloned()
+    others.max_by_key(|pod| bucket_count(pod)).cloned()
 }
 
 fn name(pod: &Value) -> String {
@@ -288,7 +289,8 @@ fn uid(pod: &Value) -> String {
 fn is_ready(pod: &Value) -> bool {
     let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
     let mut conditions = conditions.into_iter().flatten();
-    let ready = conditions.any(|one| text_at(one, "/type") == "Ready" && one["status"] == "True");
+    let ready = conditions
+        .any(|condition| text_at(condition, "/type") == "Ready" && condition["status"] == "True");
     ready && pod.pointer("/metadata/deletionTimestamp").is_none()
 }
 

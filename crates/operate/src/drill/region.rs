@@ -79,7 +79,7 @@ struct Region<'a> {
 
 /// Drain of a region that a drill has begun, and that it must end again, even after an error or a signal.
 struct Drain {
-    mark: DrainMarker,
+    marker: DrainMarker,
     /// True if this drill must still end the drain of the region. That is also so if nobody knows whether the drain has
     /// begun, for example after a broken connection.
     must_undrain: Cell<bool>,
@@ -96,20 +96,20 @@ pub(super) async fn run(
     let (Some(names), Some(path)) = (&args.regions, &args.other_kubeconfig) else {
         return Err(Error::Unnamed.into());
     };
-    let (client, mark) = (&fleet_client.client, DrainMarker::for_fleet(fleet_client));
-    if mark.exists().await? {
+    let (client, marker) = (&fleet_client.client, DrainMarker::for_fleet(fleet_client));
+    if marker.exists().await? {
         return Err(Error::Drained(names.home.clone()).into());
     }
     let other = connect_other(path).await?;
-    let about = format!(
+    let summary = format!(
         "The fleet of region {} is healthy, and the API server of {} answers",
         names.home, names.other
     );
     if args.dry_run {
-        writeln!(streams.out, "{about}. {} would be drained.", names.home)?;
+        writeln!(streams.out, "{summary}. {} would be drained.", names.home)?;
         return Ok(None);
     }
-    progress(streams, &about)?;
+    progress(streams, &summary)?;
     let regions = [names.home.as_str(), names.other.as_str()];
     let region = Region {
         drill,
@@ -117,7 +117,7 @@ pub(super) async fn run(
         fixtures: [client, &other].map(|client| drill.fixture(client.clone(), &regions)),
         clusters: [client.clone(), other],
         drain: Drain {
-            mark,
+            marker,
             must_undrain: Cell::new(false),
         },
     };
@@ -142,21 +142,21 @@ impl Drain {
     async fn begin(&self) -> Result<bool, ApiFailure> {
         // Set before the call: after a signal or a broken connection nobody knows whether the drain was made.
         self.must_undrain.set(true);
-        let made = self.mark.create().await;
-        let is_known = match &made {
-            Ok(new) => !new,
+        let created = self.marker.create().await;
+        let is_surely_not_ours = match &created {
+            Ok(is_new) => !is_new,
             Err(failure) => failure.cause.code().is_some_and(|code| code < 500),
         };
-        if is_known {
+        if is_surely_not_ours {
             self.must_undrain.set(false);
         }
-        made
+        created
     }
 
     /// Ends the drain of the region, if this drill may have begun it.
     async fn end(&self) -> Result<(), ApiFailure> {
         if self.must_undrain.get() {
-            self.mark.remove().await?;
+            self.marker.remove().await?;
             self.must_undrain.set(false);
         }
         Ok(())
@@ -188,10 +188,10 @@ impl Region<'_> {
         let [home, other] = &self.fixtures;
         // The other region must serve the endpoint first, or nobody could take over.
         other.await_endpoint().await?;
-        let endpoint = drill.address(&home.await_endpoint().await?, streams)?;
-        let traffic = Traffic::new(http, drill.template(&endpoint), &drill.run);
+        let endpoint = drill.announce_endpoint(&home.await_endpoint().await?, streams)?;
+        let traffic = Traffic::new(http, drill.request_template(&endpoint), &drill.run_id);
         traffic
-            .begin(&self.clusters, drill.events, args.rate)
+            .warm_up(&self.clusters, drill.events_namespace, args.rate)
             .await?;
         if !traffic.has_arrived(HOME, Duration::ZERO) {
             let (home, other) = (names.home.clone(), names.other.clone());
@@ -221,10 +221,10 @@ impl Region<'_> {
             tokio::time::sleep(args.calm).await;
         }
         let timeline = Timeline {
-            calm,
-            disturbed,
-            whole,
-            over: traffic.now(),
+            warmed_up_at: calm,
+            disturbed_at: disturbed,
+            recovered_at: whole,
+            ended_at: traffic.now(),
         };
         let found = [
             self.arrival_finding(&names.other, "the drain", disturbed, away),
@@ -294,15 +294,15 @@ impl Region<'_> {
     ) -> Result<Report, Failure> {
         let (drill, names) = (self.drill, self.names);
         let limits = drill.limits();
-        let most = limits.wait.unwrap_or(drill.args.timeout);
+        let most = limits.max_wait.unwrap_or(drill.args.timeout);
         traffic.finish(most).await;
         for fixture in &self.fixtures {
-            traffic.record_listed(&fixture.observations().await?);
+            traffic.record_listed(&fixture.list_observations().await?);
         }
         let mut verdict = judge(&traffic.ledger(), timeline, &limits);
         verdict.checks.extend(found);
-        let after = timeline.whole;
-        let after = after.map(|whole| whole.saturating_sub(timeline.disturbed));
+        let after = timeline.recovered_at;
+        let after = after.map(|whole| whole.saturating_sub(timeline.disturbed_at));
         let what = format!(
             "The region {} was drained, so that its events went to {}, and took events again.",
             names.home, names.other
@@ -321,7 +321,7 @@ impl Region<'_> {
             progress(streams, &text)?;
         }
         for fixture in &self.fixtures {
-            super::clean(fixture, signals, streams).await?;
+            super::clean_up(fixture, signals, streams).await?;
         }
         Ok(())
     }
@@ -371,7 +371,7 @@ mod tests {
             }
         });
         let drain = Drain {
-            mark: DrainMarker::new(Client::new(service, "default"), "zen", "f"),
+            marker: DrainMarker::new(Client::new(service, "default"), "zen", "f"),
             must_undrain: Cell::new(false),
         };
         tokio::select! {

@@ -66,13 +66,13 @@ impl Report {
 
     fn table(&self, text: &mut String) -> fmt::Result {
         let verdict = &self.verdict;
-        let mut parts = vec![("before", &verdict.before), ("during", &verdict.during)];
-        parts.extend(verdict.after.as_ref().map(|after| ("after", after)));
-        let names: Vec<&str> = parts.iter().map(|(name, _)| *name).collect();
+        let mut phases = vec![("before", &verdict.before), ("during", &verdict.during)];
+        phases.extend(verdict.after.as_ref().map(|after| ("after", after)));
+        let names: Vec<&str> = phases.iter().map(|(name, _)| *name).collect();
         writeln!(text, "| what senders saw | {} |", names.join(" | "))?;
-        writeln!(text, "|---|{}", "---:|".repeat(parts.len()))?;
+        writeln!(text, "|---|{}", "---:|".repeat(phases.len()))?;
         for (name, cell) in ROWS {
-            let cells: Vec<String> = parts.iter().map(|(_, part)| cell(part)).collect();
+            let cells: Vec<String> = phases.iter().map(|(_, phase)| cell(phase)).collect();
             writeln!(text, "| {name} | {} |", cells.join(" | "))?;
         }
         Ok(())
@@ -101,8 +101,8 @@ fn millis_or_dash(millis: Option<f64>) -> String {
     millis.map_or_else(|| "–".to_owned(), format_millis)
 }
 
-fn refusals_cell(part: &Figures) -> String {
-    let reasons = part.refused.iter();
+fn refusals_cell(phase: &Figures) -> String {
+    let reasons = phase.refused.iter();
     let reasons: Vec<String> = reasons
         .map(|(why, count)| format!("{count} × {}", escape_markdown(why)))
         .collect();
@@ -115,14 +115,14 @@ fn refusals_cell(part: &Figures) -> String {
 
 /// Escapes text for Markdown, and puts it into one line.
 fn escape_markdown(text: &str) -> String {
-    let mut plain = String::with_capacity(text.len());
+    let mut escaped = String::with_capacity(text.len());
     for char in text.chars() {
         if "\\`*_[]<>|#&~".contains(char) {
-            plain.push('\\');
+            escaped.push('\\');
         }
-        plain.push(if char.is_control() { ' ' } else { char });
+        escaped.push(if char.is_control() { ' ' } else { char });
     }
-    plain
+    escaped
 }
 
 #[cfg(test)]

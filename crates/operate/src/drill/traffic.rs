@@ -69,45 +69,47 @@ pub(super) enum Error {
 pub(super) struct Traffic {
     shared: Arc<Shared>,
     tasks: Tasks,
-    sending: CancellationToken,
+    stop_sending: CancellationToken,
 }
 
 struct Shared {
     http: Http,
     template: Template,
     /// Prefix of the ids of the drill's events.
-    run: String,
-    begun: Instant,
+    run_id: String,
+    started_at: Instant,
     ledger: Mutex<Ledger>,
     /// For each cluster, by its index: the number of the newest event of the drill that has become an Observation
     /// there.
-    newest: Mutex<BTreeMap<usize, usize>>,
+    newest_observed: Mutex<BTreeMap<usize, usize>>,
     /// Reason why the watch for Observations last broke off. `None`: it never did.
     watch_error: Mutex<Option<String>>,
 }
 
 impl Shared {
     fn now(&self) -> Duration {
-        SystemClock.instant().saturating_duration_since(self.begun)
+        SystemClock
+            .instant()
+            .saturating_duration_since(self.started_at)
     }
 
     /// Sends one event of the drill and records the outcome. Returns the status and text of the answer, or why
     /// there was none.
     async fn send(&self) -> Result<(StatusCode, String), Option<NoAnswer>> {
-        let number = self.ledger.lock().send(self.now());
-        let id = format!("{}-{number}", self.run);
+        let number = self.ledger.lock().record_request(self.now());
+        let id = format!("{}-{number}", self.run_id);
         let seconds = SystemClock.now().0.div_euclid(1_000);
         let Ok(request) = self.template.request(&id, seconds) else {
             // A header can't be made of what is made here.
             return Err(None);
         };
         let answer = tokio::time::timeout(ANSWER_TIMEOUT, self.http.send(request)).await;
-        let (outcome, refused) = match answer {
+        let (outcome, refusal) = match answer {
             Ok(Ok(answer)) => {
                 let status = answer.status();
-                let refused = (!status.is_success()).then(|| deliver::status_text(status));
+                let refusal = (!status.is_success()).then(|| deliver::status_text(status));
                 let text = String::from_utf8_lossy(answer.body()).into_owned();
-                (Ok((status, text)), refused)
+                (Ok((status, text)), refusal)
             }
             Ok(Err(error)) => {
                 let why = error_kind(&error).to_owned();
@@ -118,14 +120,16 @@ impl Shared {
                 Some(format!("no answer within {ANSWER_TIMEOUT:?}")),
             ),
         };
-        self.ledger.lock().answer(number, self.now(), refused);
+        self.ledger
+            .lock()
+            .record_answer(number, self.now(), refusal);
         outcome
     }
 
     /// Returns the number of an event by its id, if it is one of this drill. `None`: it is another event.
     fn event_number(&self, event_id: &str) -> Option<usize> {
         let (_, id) = event_id.rsplit_once('/')?;
-        let number = id.strip_prefix(self.run.as_str())?.strip_prefix('-')?;
+        let number = id.strip_prefix(self.run_id.as_str())?.strip_prefix('-')?;
         number.parse().ok()
     }
 
@@ -141,7 +145,7 @@ impl Shared {
     /// cluster: a drill that drains a region watches two, since another region takes over.
     fn record_arrival(&self, cluster: usize, event_id: &str) {
         if let Some(number) = self.event_number(event_id) {
-            let mut newest = self.newest.lock();
+            let mut newest = self.newest_observed.lock();
             let newest = newest.entry(cluster).or_default();
             *newest = number.max(*newest);
         }
@@ -195,18 +199,18 @@ fn error_kind(error: &NoAnswer) -> &'static str {
 
 impl Traffic {
     /// Creates the sender of the test events by which a drill measures how a disturbance of the fleet affects
-    /// senders. It sends nothing yet; the events' ids will begin with `run`.
-    pub(super) fn new(http: Http, template: Template, run: &str) -> Self {
+    /// senders. It sends nothing yet; the events' ids will begin with `run_id`.
+    pub(super) fn new(http: Http, template: Template, run_id: &str) -> Self {
         let tasks = Tasks::new();
         Self {
-            sending: CancellationToken::new(),
+            stop_sending: CancellationToken::new(),
             shared: Arc::new(Shared {
                 http,
                 template,
-                run: run.to_owned(),
-                begun: SystemClock.instant(),
+                run_id: run_id.to_owned(),
+                started_at: SystemClock.instant(),
                 ledger: Mutex::default(),
-                newest: Mutex::default(),
+                newest_observed: Mutex::default(),
                 watch_error: Mutex::default(),
             }),
             tasks,
@@ -254,7 +258,7 @@ impl Traffic {
 
     /// Starts to send the drill's test events to the fleet, and to watch `clusters` for their Observations. Returns
     /// when the fleet accepts every event, and Observations appear.
-    pub(super) async fn begin(
+    pub(super) async fn warm_up(
         &self,
         clusters: &[Client],
         namespace: &str,
@@ -268,20 +272,20 @@ impl Traffic {
             });
         }
         self.send_until_accepted().await?;
-        let (shared, stop) = (Arc::clone(&self.shared), self.sending.clone());
+        let (shared, stop) = (Arc::clone(&self.shared), self.stop_sending.clone());
         let pacing = shared.send_at_rate(per_second, self.tasks.clone());
         self.tasks.spawn("senders", async move {
             stop.run_until_cancelled(pacing).await;
         });
-        let until = self.now() + WARM_UP_TIMEOUT;
-        while self.now() < until {
+        let deadline = self.now() + WARM_UP_TIMEOUT;
+        while self.now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
             let ledger = self.shared.ledger.lock();
-            let seen = ledger
+            let has_observation = ledger
                 .events()
                 .iter()
                 .any(|event| !event.observations.is_empty());
-            if seen && ledger.time_since_refusal(self.now()) >= QUIET_PERIOD {
+            if has_observation && ledger.time_since_refusal(self.now()) >= QUIET_PERIOD {
                 return Ok(());
             }
         }
@@ -290,8 +294,8 @@ impl Traffic {
 
     fn warm_up_error(&self) -> Error {
         let ledger = self.shared.ledger.lock();
-        let mut last = ledger.events().iter().rev();
-        match last.find_map(|event| event.refused()) {
+        let mut newest_first = ledger.events().iter().rev();
+        match newest_first.find_map(|event| event.refusal()) {
             Some(why) if ledger.time_since_refusal(self.now()) < QUIET_PERIOD => {
                 Error::NeverQuiet {
                     why: why.to_owned(),
@@ -305,33 +309,33 @@ impl Traffic {
     }
 
     /// Returns whether a test event that was sent after `since`, a time since the drill's start, has become an
-    /// Observation in a cluster. `cluster` is the cluster's index in the list that [`Traffic::begin`] got.
+    /// Observation in a cluster. `cluster` is the cluster's index in the list that [`Traffic::warm_up`] got.
     pub(super) fn has_arrived(&self, cluster: usize, since: Duration) -> bool {
-        let newest = self.shared.newest.lock();
+        let newest = self.shared.newest_observed.lock();
         let number = newest.get(&cluster).copied();
         let ledger = self.shared.ledger.lock();
         let event = number.and_then(|number| ledger.events().get(number));
-        event.is_some_and(|event| event.sent >= since)
+        event.is_some_and(|event| event.sent_at >= since)
     }
 
-    /// Stops sending the drill's events, and waits until every accepted one has its Observation, at most `within`.
-    pub(super) async fn finish(&self, within: Duration) {
-        self.sending.cancel();
-        let until = self.now() + ANSWER_TIMEOUT + within;
-        while self.now() < until {
+    /// Stops sending the drill's events, and waits until every accepted one has its Observation, at most `max_wait`.
+    pub(super) async fn finish(&self, max_wait: Duration) {
+        self.stop_sending.cancel();
+        let deadline = self.now() + ANSWER_TIMEOUT + max_wait;
+        while self.now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
             let ledger = self.shared.ledger.lock();
-            let answered = ledger.events().iter().all(|event| event.answer.is_some());
-            if answered && ledger.waiting() == 0 {
+            let all_answered = ledger.events().iter().all(|event| event.answer.is_some());
+            if all_answered && ledger.unobserved_count() == 0 {
                 return;
             }
         }
     }
 
-    /// Records the Observations of the drill's events. `all` is the complete list, with the UID of each Observation and
+    /// Records the Observations of the drill's events. `observations` is the complete list, with the UID of each Observation and
     /// the id of its event, since the watch may have missed some.
-    pub(super) fn record_listed(&self, all: &[(String, String)]) {
-        for (uid, event_id) in all {
+    pub(super) fn record_listed(&self, observations: &[(String, String)]) {
+        for (uid, event_id) in observations {
             self.shared.record_observation(event_id, uid);
         }
     }
@@ -339,7 +343,7 @@ impl Traffic {
 
 impl Drop for Traffic {
     fn drop(&mut self) {
-        self.sending.cancel();
+        self.stop_sending.cancel();
         self.tasks.token().cancel();
     }
 }

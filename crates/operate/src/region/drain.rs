@@ -73,7 +73,7 @@ enum DrainProgress {
     /// has every Ingestor, also those whose events still come to this region.
     Empty(Vec<IngestorEvents>),
     /// Events of these Ingestors still wait in the region, or new ones have come within the last 10 s.
-    Left(Vec<String>),
+    EventsLeft(Vec<String>),
     /// No waiting event was found, but there may be some. The texts say why that isn't certain.
     Unknown(Vec<String>),
 }
@@ -83,7 +83,7 @@ impl DrainProgress {
     fn waiting_for(&self) -> Option<String> {
         match self {
             Self::Empty(_) => None,
-            Self::Left(left) => Some(format!(
+            Self::EventsLeft(left) => Some(format!(
                 "waiting for events of {}: none may be left here, and none may have come for {QUIET_PERIOD:?}",
                 abbreviated(left)
             )),
@@ -106,7 +106,7 @@ pub(super) async fn run(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let region = Region::inspect(&args.flags, environment, streams).await?;
-    region.mark.create().await?;
+    region.marker.create().await?;
     writeln!(
         streams.out,
         "the region is drained: new events go to other regions if spec.placement allows it"
@@ -118,13 +118,13 @@ pub(super) async fn run(
         )?;
     }
     streams.out.flush()?;
-    let (mut counts, waited) = (AcceptedCounts::default(), args.timeout.max(MIN_TIMEOUT));
-    let begun = SystemClock.instant();
-    let (until, mut reported_at) = (begun + waited, begun);
+    let (mut counts, timeout) = (AcceptedCounts::default(), args.timeout.max(MIN_TIMEOUT));
+    let started_at = SystemClock.instant();
+    let (deadline, mut reported_at) = (started_at + timeout, started_at);
     loop {
         let progress = region.check_progress(&mut counts, streams).await?;
         let now = SystemClock.instant();
-        let is_late = now >= until;
+        let is_timed_out = now >= deadline;
         if now.saturating_duration_since(reported_at) >= PROGRESS_INTERVAL
             && let Some(text) = progress.waiting_for()
         {
@@ -132,15 +132,25 @@ pub(super) async fn run(
             reported_at = now;
         }
         match progress {
-            DrainProgress::Empty(all) => {
-                print_summary(&all, streams)?;
+            DrainProgress::Empty(ingestors) => {
+                print_summary(&ingestors, streams)?;
                 return Ok(Exit::Success);
             }
-            DrainProgress::Left(left) if is_late => return Err(Error::Left { waited, left }.into()),
-            DrainProgress::Unknown(why) if is_late => {
-                return Err(Error::Unknown { waited, why }.into());
+            DrainProgress::EventsLeft(left) if is_timed_out => {
+                return Err(Error::Left {
+                    waited: timeout,
+                    left,
+                }
+                .into());
             }
-            DrainProgress::Left(_) | DrainProgress::Unknown(_) => {
+            DrainProgress::Unknown(why) if is_timed_out => {
+                return Err(Error::Unknown {
+                    waited: timeout,
+                    why,
+                }
+                .into());
+            }
+            DrainProgress::EventsLeft(_) | DrainProgress::Unknown(_) => {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
@@ -149,15 +159,19 @@ pub(super) async fn run(
 
 /// Prints that the drained region has finished all events of the Ingestors whose new events go to other regions.
 /// Also names the Ingestors whose events still come to the drained region, because no other region may store them.
-fn print_summary(all: &[IngestorEvents], streams: &mut Streams<'_>) -> Result<(), Failure> {
-    let (moved, stay): (Vec<_>, Vec<_>) = all.iter().partition(|one| one.moves);
+fn print_summary(ingestors: &[IngestorEvents], streams: &mut Streams<'_>) -> Result<(), Failure> {
+    let (movable, pinned): (Vec<_>, Vec<_>) =
+        ingestors.iter().partition(|ingestor| ingestor.can_move);
     writeln!(
         streams.out,
         "no events are left of the {} Ingestors that other regions serve; `zen-fabric region undrain` ends the drain",
-        moved.len()
+        movable.len()
     )?;
-    if !stay.is_empty() {
-        let names: Vec<_> = stay.into_iter().map(|one| one.name.clone()).collect();
+    if !pinned.is_empty() {
+        let names: Vec<_> = pinned
+            .into_iter()
+            .map(|ingestor| ingestor.name.clone())
+            .collect();
         writeln!(
             streams.out,
             "events of {} Ingestors still come here, since spec.placement gives them no other region, or too few for two copies: {}",
@@ -171,16 +185,16 @@ fn print_summary(all: &[IngestorEvents], streams: &mut Streams<'_>) -> Result<()
 /// The region that is drained, and what was known of its fleet before the drain.
 struct Region {
     fleet_client: FleetClient,
-    mark: DrainMarker,
+    marker: DrainMarker,
     /// Name of the drained region. `None`: neither its gateways nor its cores have told it.
-    own: Option<Arc<str>>,
+    name: Option<Arc<str>>,
     /// Number of all regions, as far as is known.
-    regions: usize,
+    region_count: usize,
     /// True if no other region accepts events, so that they stay in this one.
     is_alone: bool,
     /// True if the command can find out if cores run. Without running cores, an Ingestor's status doesn't show new
     /// waiting events, because only cores write it.
-    sees_cores: bool,
+    can_check_cores: bool,
 }
 
 impl Region {
@@ -190,7 +204,7 @@ impl Region {
         streams: &mut Streams<'_>,
     ) -> Result<Self, Failure> {
         let fleet_client = flags.connect(environment).await?;
-        let mark = DrainMarker::for_fleet(&fleet_client);
+        let marker = DrainMarker::for_fleet(&fleet_client);
         let fleet = match fleet_client.read(streams).await {
             // Without a fleet, no gateway would notice the drain.
             Err(error @ FleetError::NoMap { .. }) => return Err(error.into()),
@@ -201,13 +215,13 @@ impl Region {
             fleet => fleet.map_err(Failure::from),
         };
         let leader = fleet_client.leader().await.map_err(Failure::from);
-        let unseen = fleet.as_ref().err().or_else(|| leader.as_ref().err());
-        if let Some(failure) = unseen {
+        let read_failure = fleet.as_ref().err().or_else(|| leader.as_ref().err());
+        if let Some(failure) = read_failure {
             let why = failure.in_one_line();
             writeln!(streams.err, "note: couldn't check whether cores run: {why}")?;
         }
-        let sees_cores = unseen.is_none();
-        let known = gateways::known_regions(&mark.client, &mark.namespace).await?;
+        let can_check_cores = read_failure.is_none();
+        let known = gateways::known_regions(&marker.client, &marker.namespace).await?;
         if known.is_none() {
             writeln!(
                 streams.err,
@@ -217,16 +231,16 @@ impl Region {
         let count = known.as_ref().map(gateways::region_count);
         // The gateways' name for the region comes first: the cores' Leases may only have the default. Without any name
         // a region that is listed alone is taken for this one.
-        let own = known.as_ref().and_then(gateways::own_region);
+        let name = known.as_ref().and_then(gateways::own_region);
         let leases = fleet.ok().map(|fleet| fleet.leases).unwrap_or_default();
-        let own = own.or_else(|| leases.into_iter().next().map(|lease| lease.region));
+        let name = name.or_else(|| leases.into_iter().next().map(|lease| lease.region));
         Ok(Self {
-            own,
-            regions: count.unwrap_or(usize::MAX),
+            name,
+            region_count: count.unwrap_or(usize::MAX),
             is_alone: known.is_some_and(|known| !gateways::other_region_accepts(&known)),
-            sees_cores,
+            can_check_cores,
             fleet_client,
-            mark,
+            marker,
         })
     }
 
@@ -235,31 +249,32 @@ impl Region {
         counts: &mut AcceptedCounts,
         streams: &mut Streams<'_>,
     ) -> Result<DrainProgress, Failure> {
-        let client = &self.mark.client;
-        let all = match ingestors(client, self.own.as_deref(), self.regions).await {
-            Ok(all) => all,
-            Err(failure) if is_transient(&failure) => {
-                return Ok(DrainProgress::Unknown(vec![failure.to_string()]));
-            }
-            Err(failure) => return Err(failure.into()),
-        };
+        let client = &self.marker.client;
+        let ingestors =
+            match list_ingestor_events(client, self.name.as_deref(), self.region_count).await {
+                Ok(ingestors) => ingestors,
+                Err(failure) if is_transient(&failure) => {
+                    return Ok(DrainProgress::Unknown(vec![failure.to_string()]));
+                }
+                Err(failure) => return Err(failure.into()),
+            };
         let now = SystemClock.instant();
-        counts.record(now, &all);
-        let left = counts.undrained_ingestors(now, &all);
-        if !left.is_empty() {
-            return Ok(DrainProgress::Left(left));
+        counts.record(now, &ingestors);
+        let undrained = counts.undrained_ingestors(now, &ingestors);
+        if !undrained.is_empty() {
+            return Ok(DrainProgress::EventsLeft(undrained));
         }
-        let mut why = Vec::new();
-        if self.sees_cores {
-            let silent = check::why_statuses_may_be_stale(&self.fleet_client, streams).await;
-            why.extend(silent.unwrap_or_else(|failure| Some(failure.in_one_line())));
+        let mut doubts = Vec::new();
+        if self.can_check_cores {
+            let stale = check::why_statuses_may_be_stale(&self.fleet_client, streams).await;
+            doubts.extend(stale.unwrap_or_else(|failure| Some(failure.in_one_line())));
         }
-        let stay = counts.pinned_backlog(now, &all);
-        why.extend(gateways::reasons_to_doubt(&self.mark, stay).await);
-        Ok(if why.is_empty() {
-            DrainProgress::Empty(all)
+        let pinned_backlog = counts.pinned_backlog(now, &ingestors);
+        doubts.extend(gateways::reasons_to_doubt(&self.marker, pinned_backlog).await);
+        Ok(if doubts.is_empty() {
+            DrainProgress::Empty(ingestors)
         } else {
-            DrainProgress::Unknown(why)
+            DrainProgress::Unknown(doubts)
         })
     }
 }
@@ -279,36 +294,42 @@ struct IngestorEvents {
     /// Namespace and name of the Ingestor, as `namespace/name`.
     name: String,
     /// True if the Ingestor's events go to another region while this one is drained.
-    moves: bool,
+    can_move: bool,
     accepted: i64,
     backlog: i64,
 }
 
-async fn ingestors(
+async fn list_ingestor_events(
     client: &Client,
-    own: Option<&str>,
-    regions: usize,
+    own_region: Option<&str>,
+    region_count: usize,
 ) -> Result<Vec<IngestorEvents>, ApiFailure> {
     let path = Ingestor::url_path(&(), None);
-    let read = |object: &Value| ingestor_events(object, own, regions);
-    cluster::list(client, "ingestors of all namespaces", &path, read).await
+    let parse = |object: &Value| ingestor_events(object, own_region, region_count);
+    cluster::list(client, "ingestors of all namespaces", &path, parse).await
 }
 
-/// Reads from an Ingestor how many events it has, and whether other regions take them. `own` is the region of the
-/// cluster, if that is known, and `regions` the number of all regions.
-fn ingestor_events(object: &Value, own: Option<&str>, regions: usize) -> Option<IngestorEvents> {
+/// Reads from an Ingestor how many events it has, and whether other regions take them. `own_region` is the region of the
+/// cluster, if that is known, and `region_count` the number of all regions.
+fn ingestor_events(
+    object: &Value,
+    own_region: Option<&str>,
+    region_count: usize,
+) -> Option<IngestorEvents> {
     let text = |path: &str| object.pointer(path).and_then(Value::as_str);
     let number = |path: &str| object.pointer(path).and_then(Value::as_i64);
-    let others = object.pointer("/spec/placement").map(|placement| {
+    let other_regions = object.pointer("/spec/placement").map(|placement| {
         let listed = placement.get("regions").and_then(Value::as_array);
         let Some(listed) = listed.filter(|listed| !listed.is_empty()) else {
-            return regions.saturating_sub(1);
+            return region_count.saturating_sub(1);
         };
-        let Some(own) = own else {
+        let Some(own_region) = own_region else {
             return listed.len() - 1;
         };
-        let others = listed.iter().filter(|region| region.as_str() != Some(own));
-        others.count()
+        let other_regions = listed
+            .iter()
+            .filter(|region| region.as_str() != Some(own_region));
+        other_regions.count()
     });
     let copies = number("/spec/placement/copies").unwrap_or(1);
     let copies = usize::try_from(copies).unwrap_or(1).max(1);
@@ -318,7 +339,7 @@ fn ingestor_events(object: &Value, own: Option<&str>, regions: usize) -> Option<
             text("/metadata/namespace")?,
             text("/metadata/name")?
         ),
-        moves: others.is_some_and(|others| others >= copies),
+        can_move: other_regions.is_some_and(|other_regions| other_regions >= copies),
         accepted: number("/status/counters/accepted").unwrap_or(0),
         backlog: number("/status/backlog").unwrap_or(0),
     })
@@ -329,39 +350,43 @@ fn ingestor_events(object: &Value, own: Option<&str>, regions: usize) -> Option<
 struct AcceptedCounts(BTreeMap<String, (i64, Instant)>);
 
 impl AcceptedCounts {
-    fn record(&mut self, now: Instant, all: &[IngestorEvents]) {
-        for one in all {
-            let known = self.0.entry(one.name.clone());
-            let (accepted, since) = known.or_insert((one.accepted, now));
-            if *accepted != one.accepted {
-                (*accepted, *since) = (one.accepted, now);
+    fn record(&mut self, now: Instant, ingestors: &[IngestorEvents]) {
+        for ingestor in ingestors {
+            let entry = self.0.entry(ingestor.name.clone());
+            let (accepted, changed_at) = entry.or_insert((ingestor.accepted, now));
+            if *accepted != ingestor.accepted {
+                (*accepted, *changed_at) = (ingestor.accepted, now);
             }
         }
     }
 
     /// Returns whether an Ingestor has accepted nothing for [`QUIET_PERIOD`].
-    fn is_quiet(&self, now: Instant, one: &IngestorEvents) -> bool {
-        let since = self.0.get(&one.name).map(|(_, since)| *since);
-        since.is_some_and(|since| now.saturating_duration_since(since) >= QUIET_PERIOD)
+    fn is_quiet(&self, now: Instant, ingestor: &IngestorEvents) -> bool {
+        let changed_at = self
+            .0
+            .get(&ingestor.name)
+            .map(|(_, changed_at)| *changed_at);
+        changed_at
+            .is_some_and(|changed_at| now.saturating_duration_since(changed_at) >= QUIET_PERIOD)
     }
 
     /// Returns the Ingestors whose events should go to other regions, but aren't all gone from this one: some still
     /// wait here, or new ones have come within the last 10 s.
-    fn undrained_ingestors(&self, now: Instant, all: &[IngestorEvents]) -> Vec<String> {
-        let moved = all.iter().filter(|one| one.moves);
-        let left = moved.filter(|one| one.backlog > 0 || !self.is_quiet(now, one));
-        left.map(|one| one.name.clone()).collect()
+    fn undrained_ingestors(&self, now: Instant, ingestors: &[IngestorEvents]) -> Vec<String> {
+        let movable = ingestors.iter().filter(|events| events.can_move);
+        let undrained = movable.filter(|events| events.backlog > 0 || !self.is_quiet(now, events));
+        undrained.map(|events| events.name.clone()).collect()
     }
 
     /// Returns how many events wait in this region because no other region takes them. `None`: some have come
     /// within the last 10 s, so the Ingestors' statuses may not have the exact number yet.
-    fn pinned_backlog(&self, now: Instant, all: &[IngestorEvents]) -> Option<u64> {
-        let stay = all.iter().filter(|one| !one.moves);
-        let waits = stay.map(|one| {
-            let backlog = self.is_quiet(now, one).then_some(one.backlog);
+    fn pinned_backlog(&self, now: Instant, ingestors: &[IngestorEvents]) -> Option<u64> {
+        let pinned = ingestors.iter().filter(|ingestor| !ingestor.can_move);
+        let backlogs = pinned.map(|ingestor| {
+            let backlog = self.is_quiet(now, ingestor).then_some(ingestor.backlog);
             backlog.map(|backlog| u64::try_from(backlog).unwrap_or(0))
         });
-        waits.sum()
+        backlogs.sum()
     }
 }
 
@@ -398,12 +423,12 @@ mod tests {
             owned: false,
         };
         let mut region = Region {
-            mark: DrainMarker::new(client.clone(), "zen", "f"),
+            marker: DrainMarker::new(client.clone(), "zen", "f"),
             fleet_client: FleetClient { client, names },
-            own: None,
-            regions: 2,
+            name: None,
+            region_count: 2,
             is_alone: false,
-            sees_cores: true,
+            can_check_cores: true,
         };
         let mut counts = AcceptedCounts::default();
         let before = SystemClock.instant().checked_sub(QUIET_PERIOD).unwrap();
@@ -420,7 +445,7 @@ mod tests {
             .unwrap();
         let text = progress.waiting_for().unwrap();
         assert!(text.contains("the fleet has no leader"), "{text}");
-        region.sees_cores = false;
+        region.can_check_cores = false;
         let progress = region
             .check_progress(&mut counts, &mut streams)
             .await
@@ -466,7 +491,7 @@ mod tests {
 
     #[test]
     fn placement_decides_whether_events_move() {
-        let moves = |placement| one("a", placement, 0, 0).moves;
+        let moves = |placement| one("a", placement, 0, 0).can_move;
         assert!(moves(json!({})));
         assert!(moves(json!({ "regions": ["eu", "us"] })));
         assert!(!moves(json!({ "regions": ["eu"] })));
@@ -478,7 +503,7 @@ mod tests {
         assert!(moves(json!({ "regions": ["eu", "us", "ap"], "copies": 2 })));
         let moves_with = |spec: Value, own| {
             let object = json!({ "metadata": { "namespace": "a", "name": "b" }, "spec": spec });
-            ingestor_events(&object, own, usize::MAX).unwrap().moves
+            ingestor_events(&object, own, usize::MAX).unwrap().can_move
         };
         assert!(!moves_with(json!({}), None));
         assert!(!moves_with(

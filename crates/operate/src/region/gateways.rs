@@ -77,7 +77,7 @@ pub(super) async fn status(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let (known, silent) = if args.admin_url.is_empty() && args.data_dir.is_none() {
+    let (known, failures) = if args.admin_url.is_empty() && args.data_dir.is_none() {
         let cluster = args.flags.connect(environment).await?;
         match ask_pods(&cluster.client, &cluster.names.namespace).await {
             Err(Error::NoRegions(gateway)) => {
@@ -92,11 +92,11 @@ pub(super) async fn status(
         Format::Json => streams.print_json(&known)?,
         Format::Text => write!(streams.out, "{}", table(&known))?,
     }
-    for failure in &silent {
+    for failure in &failures {
         writeln!(streams.err, "a gateway doesn't answer: {failure}")?;
     }
-    let all = known.values().flatten().all(|region| region.takes);
-    Ok(Exit::of(all && silent.is_empty()))
+    let all_accept = known.values().flatten().all(|region| region.takes);
+    Ok(Exit::of(all_accept && failures.is_empty()))
 }
 
 /// Returns the regions that the gateways of a cluster know; `None`: no gateway could be asked.
@@ -109,7 +109,7 @@ pub(super) async fn known_regions(
 ) -> Result<Option<KnownRegions>, Failure> {
     match ask_pods(client, namespace).await {
         Ok((known, _)) => Ok(Some(known)),
-        Err(alone @ Error::NoRegions(_)) => Err(alone.into()),
+        Err(error @ Error::NoRegions(_)) => Err(error.into()),
         // Outside of a cluster gateways are no Pods, and not everyone may ask them.
         Err(_) => Ok(None),
     }
@@ -132,34 +132,38 @@ pub(super) fn region_count(known: &KnownRegions) -> usize {
     known.values().map(Vec::len).max().unwrap_or(0)
 }
 
-/// Returns reasons to doubt that the drained region is empty: a gateway still accepts events, or more than `stay`
-/// events wait in the gateways. `stay` is the number of waiting events of Ingestors that no other region serves;
+/// Returns reasons to doubt that the drained region is empty: a gateway still accepts events, or more than `pinned_backlog`
+/// events wait in the gateways. `pinned_backlog` is the number of waiting events of Ingestors that no other region serves;
 /// with `None`, waiting events aren't checked. Gateways that can't be asked are left out.
-pub(super) async fn reasons_to_doubt(mark: &DrainMarker, stay: Option<u64>) -> Vec<String> {
-    let gateways = admin_pods::running(&mark.client, &mark.namespace, "gateway").await;
+pub(super) async fn reasons_to_doubt(
+    marker: &DrainMarker,
+    pinned_backlog: Option<u64>,
+) -> Vec<String> {
+    let gateways = admin_pods::list_running(&marker.client, &marker.namespace, "gateway").await;
     let gateways = gateways.unwrap_or_default();
-    let asked = gateways.iter().map(|gateway| async move {
-        let regions = ask_pod(&mark.client, gateway).await.unwrap_or_default();
-        let status = gateway.get_via_proxy(&mark.client, "/gateway").await.ok();
+    let requests = gateways.iter().map(|gateway| async move {
+        let regions = ask_pod(&marker.client, gateway).await.unwrap_or_default();
+        let status = gateway.get_via_proxy(&marker.client, "/gateway").await.ok();
         (gateway, regions, status)
     });
     let (mut doubts, mut waiting) = (Vec::new(), 0);
-    for (gateway, regions, status) in join_all(asked).await {
+    for (gateway, regions, status) in join_all(requests).await {
         if regions.iter().any(|region| region.own && region.takes) {
             doubts.push(format!(
                 "the gateway {} still accepts events, because it doesn't see the {}. Check its right to read that (deploy/rbac/gateway.yaml)",
                 gateway.name,
-                mark.object()
+                marker.object_name()
             ));
         }
         let status = status.and_then(|text| serde_json::from_slice::<Status>(&text).ok());
         waiting += status.map_or(0, |status| status.waiting);
     }
-    if let Some(more) = stay.and_then(|stay| waiting.checked_sub(stay))
-        && more > 0
+    if let Some(unreported) =
+        pinned_backlog.and_then(|pinned_backlog| waiting.checked_sub(pinned_backlog))
+        && unreported > 0
     {
         doubts.push(format!(
-            "{more} events wait in gateways, and no Ingestor's status shows them: check whether cores run and reach the gateways (zen-fabric check)"
+            "{unreported} events wait in gateways, and no Ingestor's status shows them: check whether cores run and reach the gateways (zen-fabric check)"
         ));
     }
     doubts
@@ -197,12 +201,12 @@ async fn ask_pods(
     client: &Client,
     namespace: &str,
 ) -> Result<(KnownRegions, Vec<ApiFailure>), Error> {
-    let gateways = match admin_pods::running(client, namespace, "gateway").await {
+    let gateways = match admin_pods::list_running(client, namespace, "gateway").await {
         // The API of `dev` has no Pods.
         Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
         listed => listed?,
     };
-    let (mut known, mut silent) = (KnownRegions::new(), Vec::new());
+    let (mut known, mut failures) = (KnownRegions::new(), Vec::new());
     // At once: each that doesn't answer takes seconds.
     let answers = join_all(gateways.iter().map(|gateway| ask_pod(client, gateway))).await;
     for (gateway, answer) in gateways.into_iter().zip(answers) {
@@ -213,15 +217,15 @@ async fn ask_pods(
             Err(failure) if is_without_regions(&failure) => {
                 return Err(Error::NoRegions(gateway.name));
             }
-            Err(failure) => silent.push(failure),
+            Err(failure) => failures.push(failure),
         }
     }
-    match silent.pop() {
+    match failures.pop() {
         None if known.is_empty() => Err(Error::NoGateway(namespace.to_owned())),
         Some(failure) if known.is_empty() => Err(Error::NoProxy(failure)),
         last => {
-            silent.extend(last);
-            Ok((known, silent))
+            failures.extend(last);
+            Ok((known, failures))
         }
     }
 }

@@ -23,17 +23,17 @@ struct Row<'a> {
     member: Option<&'a Member>,
     account: Account,
     standby_for: usize,
-    epochs: usize,
+    epoch_count: usize,
     build: Option<&'a str>,
     /// True if the replica is about to join the fleet: it has a Lease, but the ShardMap doesn't name it yet.
-    joins: bool,
+    is_joining: bool,
 }
 
 impl Row<'_> {
     /// Returns the state of the replica in this row, or `None` for a former replica of the fleet.
     fn state(&self) -> Option<&'static str> {
         let member = self.member?;
-        Some(if self.joins {
+        Some(if self.is_joining {
             "Joins"
         } else {
             state_name(member.state)
@@ -84,13 +84,13 @@ fn rows<'a>(fleet: &'a Fleet, outlook: &'a ShardMapSpec) -> Vec<Row<'a>> {
                 member,
                 account: accounts.remove(&holder).unwrap_or_default(),
                 standby_for: layout.values().filter(standby).count(),
-                epochs: epochs.len(),
+                epoch_count: epochs.len(),
                 build: fleet
                     .leases
                     .iter()
                     .find(|lease| lease.holder == holder)
                     .map(|lease| &*lease.build),
-                joins: member.is_some() && fleet.map.state(&holder).is_none(),
+                is_joining: member.is_some() && fleet.map.state(&holder).is_none(),
                 holder,
             }
         })
@@ -138,7 +138,7 @@ fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Resu
             number_or_dash(Some(row.account.load).filter(|_| has_loads)),
             number_or_dash(bound),
             row.standby_for.to_string(),
-            row.epochs.to_string(),
+            row.epoch_count.to_string(),
         ]);
     }
     write!(streams.out, "{}", output::table(&table))?;
@@ -170,7 +170,7 @@ fn show_json(fleet: &Fleet, rows: &[Row<'_>]) -> Value {
             "ingestors": has_loads.then_some(row.account.load),
             "bound": row.account.bound.filter(|_| has_loads),
             "standbyFor": row.standby_for,
-            "epochs": row.epochs,
+            "epochs": row.epoch_count,
         })
     };
     let moves: Vec<Value> = text::encode(map)
@@ -187,20 +187,20 @@ fn show_json(fleet: &Fleet, rows: &[Row<'_>]) -> Value {
 }
 
 pub(super) fn explanation(
-    found: &BucketLookup,
+    lookup: &BucketLookup,
     explained: &Explanation,
     output: Format,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     match output {
-        Format::Json => streams.print_json(&explanation_json(found, explained)),
+        Format::Json => streams.print_json(&explanation_json(lookup, explained)),
         Format::Text => {
             let bucket = explained.bucket.0;
-            match &found.uid {
+            match &lookup.uid {
                 Some(uid) => writeln!(
                     streams.out,
                     "Key:     {} is in bucket {bucket}: the top ten bits of the FNV-1a hash of its UID, {uid}.",
-                    found.key
+                    lookup.key
                 )?,
                 None => writeln!(streams.out, "Bucket:  {bucket}")?,
             }
@@ -210,7 +210,7 @@ pub(super) fn explanation(
     }
 }
 
-fn explanation_json(found: &BucketLookup, explained: &Explanation) -> Value {
+fn explanation_json(lookup: &BucketLookup, explained: &Explanation) -> Value {
     let choice = |choice: &Choice| {
         json!({
             "holder": choice.holder.to_string(), "zone": &*choice.zone,
@@ -218,8 +218,8 @@ fn explanation_json(found: &BucketLookup, explained: &Explanation) -> Value {
         })
     };
     json!({
-        "key": found.key,
-        "uid": found.uid,
+        "key": lookup.key,
+        "uid": lookup.uid,
         "bucket": explained.bucket.0,
         "owner": explained.owner.as_ref().map(|(owner, _)| owner.to_string()),
         "epoch": explained.owner.as_ref().map(|(_, epoch)| epoch.0),
@@ -255,8 +255,8 @@ pub(super) fn diff(
     }
 }
 
-fn diff_text(judged: &WeighedDiff, streams: &mut Streams<'_>) -> Result<(), Failure> {
-    let WeighedDiff { diff, has_loads } = judged;
+fn diff_text(weighed: &WeighedDiff, streams: &mut Streams<'_>) -> Result<(), Failure> {
+    let WeighedDiff { diff, has_loads } = weighed;
     let load = |load: u64| number_or_dash(Some(load).filter(|_| *has_loads));
     let moved = diff.moved();
     if diff.shifts.is_empty() {
@@ -295,8 +295,8 @@ fn diff_text(judged: &WeighedDiff, streams: &mut Streams<'_>) -> Result<(), Fail
     Ok(())
 }
 
-fn diff_json(judged: &WeighedDiff) -> Value {
-    let WeighedDiff { diff, has_loads } = judged;
+fn diff_json(weighed: &WeighedDiff) -> Value {
+    let WeighedDiff { diff, has_loads } = weighed;
     let load = |load: u64| Some(load).filter(|_| *has_loads);
     let share = |share: &Share| json!({ "buckets": share.buckets, "ingestors": load(share.load) });
     let shift = |shift: &Shift| {

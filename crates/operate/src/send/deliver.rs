@@ -91,7 +91,7 @@ impl Plan {
     }
 
     /// Returns when event `number`, counted from 1, must be sent after the start.
-    fn due(&self, number: u64) -> Duration {
+    fn send_offset(&self, number: u64) -> Duration {
         let gaps = Duration::try_from_secs_f64(
             self.rate
                 .map_or(0.0, |rate| float(number.saturating_sub(1)) / rate),
@@ -119,9 +119,9 @@ pub(super) async fn send_all(
     let start = clock.instant();
     let in_flight = if plan.rate.is_some() { IN_FLIGHT } else { 1 };
     let deliveries = futures::stream::iter(1..=plan.count).map(|number| async move {
-        let due = plan.due(number);
-        let passed = clock.instant().saturating_duration_since(start);
-        tokio::time::sleep(due.saturating_sub(passed)).await;
+        let offset = plan.send_offset(number);
+        let elapsed = clock.instant().saturating_duration_since(start);
+        tokio::time::sleep(offset.saturating_sub(elapsed)).await;
         let request = template.request(&plan.id(number), clock.now().0.div_euclid(1000))?;
         Ok::<_, Failure>(client.send(request).await)
     });
@@ -129,7 +129,7 @@ pub(super) async fn send_all(
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     let mut exit = Exit::Success;
     while let Some(answer) = answers.next().await {
-        let what = match answer? {
+        let outcome = match answer? {
             Ok(answer) => {
                 if !answer.status().is_success() {
                     exit = Exit::Failure;
@@ -148,11 +148,11 @@ pub(super) async fn send_all(
                 "no answer".to_owned()
             }
         };
-        *counts.entry(what).or_default() += 1;
+        *counts.entry(outcome).or_default() += 1;
     }
     if plan.count > 1 || plan.quiet {
-        for (what, count) in counts {
-            writeln!(streams.out, "{count} × {what}")?;
+        for (outcome, count) in counts {
+            writeln!(streams.out, "{count} × {outcome}")?;
         }
     }
     Ok(exit)
@@ -178,11 +178,11 @@ const SHOWN_HEADERS: [&str; 5] = [
 
 fn print_answer(
     answer: &Response<Bytes>,
-    whole: bool,
+    with_headers: bool,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     let body = printable(&String::from_utf8_lossy(answer.body()));
-    if !whole {
+    if !with_headers {
         writeln!(streams.out, "{} {body}", answer.status().as_str())?;
         return Ok(());
     }

@@ -96,7 +96,7 @@ pub(crate) struct Scheme {
 }
 
 /// Returns the parser for the value of `--scheme`, the name of a signature scheme.
-pub(super) fn parser() -> impl TypedValueParser<Value = &'static Descriptor> {
+pub(super) fn scheme_parser() -> impl TypedValueParser<Value = &'static Descriptor> {
     let values = SCHEMES.iter().map(|scheme| {
         let about = &scheme.about;
         PossibleValue::new(about.flag)
@@ -123,7 +123,7 @@ impl Options {
                 "this --scheme needs --secret, --secret-file or ZEN_SEND_SECRET".to_owned(),
             );
         }
-        let entry = json!({ descriptor.about.name: self.fields() });
+        let entry = json!({ descriptor.about.name: self.auth_fields() });
         let auth: Auth =
             serde_json::from_value(entry).map_err(|error| missing_flag_message(&error))?;
         Verifier::check(&auth).map_err(|wrong| with_flag_names(&wrong.to_string()))?;
@@ -136,7 +136,7 @@ impl Options {
 
     /// Returns the options as fields of an Ingestor's `auth`. The fields are the same for every signature scheme,
     /// and each scheme reads those that it knows.
-    fn fields(&self) -> Map<String, Value> {
+    fn auth_fields(&self) -> Map<String, Value> {
         let (algorithm, encoding) = (self.algorithm, self.encoding);
         let secret = json!({ "name": "send" });
         let claims = self.claims.iter();

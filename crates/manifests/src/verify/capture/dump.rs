@@ -38,48 +38,52 @@ const TIME_NAMES: [&str; 6] = [
 ];
 
 pub(super) fn read(text: &[u8]) -> Result<CapturedRequest, Unreadable> {
-    let all: Value = serde_json::from_slice(text)
+    let root: Value = serde_json::from_slice(text)
         .map_err(|error| Unreadable::new(format!("begins like JSON and is none: {error}")))?;
     // A list of deliveries, of which the first is meant.
-    let (all, list) = match all.as_array().and_then(|items| items.first()) {
+    let (root, list_prefix) = match root.as_array().and_then(|items| items.first()) {
         Some(first) => (first.clone(), "/0"),
-        None => (all, ""),
+        None => (root, ""),
     };
-    let has_headers = |pointer: &&&str| headers(&all, pointer).is_some();
+    let has_headers = |pointer: &&&str| headers(&root, pointer).is_some();
     let Some(pointer) = REQUEST_POINTERS.iter().find(has_headers) else {
         return Err(Unreadable::new("has no member `headers`"));
     };
     let mut captured = CapturedRequest::default();
-    for (name, value) in headers(&all, pointer).unwrap_or_default() {
+    for (name, value) in headers(&root, pointer).unwrap_or_default() {
         captured.add_header(&name, value.as_bytes())?;
     }
-    let inner = all.pointer(pointer).unwrap_or(&Value::Null);
-    let around = pointer
+    let request = root.pointer(pointer).unwrap_or(&Value::Null);
+    let parent = pointer
         .rsplit_once('/')
-        .and_then(|(around, _)| all.pointer(around));
-    let member = |name: &str| inner.get(name).or_else(|| around?.get(name));
-    let word = |name: &str| member(name).and_then(Value::as_str);
-    captured.method = word("method").and_then(|method| method.to_uppercase().parse().ok());
-    captured.method = captured.method.or_else(|| word("httpMethod")?.parse().ok());
-    captured.url = word("url").or_else(|| word("path")).map(str::to_owned);
-    captured.at = TIME_NAMES.iter().find_map(|name| json_time(member(name)?));
-    if let Some(text) = inner.pointer("/postData/text").and_then(Value::as_str) {
+        .and_then(|(parent, _)| root.pointer(parent));
+    let member = |name: &str| request.get(name).or_else(|| parent?.get(name));
+    let text_member = |name: &str| member(name).and_then(Value::as_str);
+    captured.method = text_member("method").and_then(|method| method.to_uppercase().parse().ok());
+    captured.method = captured
+        .method
+        .or_else(|| text_member("httpMethod")?.parse().ok());
+    captured.url = text_member("url")
+        .or_else(|| text_member("path"))
+        .map(str::to_owned);
+    captured.sent_at = TIME_NAMES.iter().find_map(|name| json_time(member(name)?));
+    if let Some(text) = request.pointer("/postData/text").and_then(Value::as_str) {
         captured.body = Some(text.as_bytes().to_vec());
         return Ok(captured);
     }
-    let is_present = |name: &&&str| inner.get(**name).is_some_and(|body| !body.is_null());
+    let is_present = |name: &&&str| request.get(**name).is_some_and(|body| !body.is_null());
     let Some(name) = BODY_NAMES.iter().find(is_present) else {
         return Ok(captured);
     };
     let is_encoded = member("isBase64Encoded").and_then(Value::as_bool) == Some(true);
-    captured.body = Some(match inner.get(*name) {
+    captured.body = Some(match request.get(*name) {
         Some(Value::String(text)) if is_encoded => BASE64_STANDARD
             .decode(text)
             .map_err(|_broken| Unreadable::new("has a body that is no base64"))?,
         Some(Value::String(text)) => text.as_bytes().to_vec(),
         _ => {
             captured.is_rewritten = true;
-            let pointer = format!("{list}{pointer}/{name}");
+            let pointer = format!("{list_prefix}{pointer}/{name}");
             raw_member(text, &pointer).unwrap_or_default().into_bytes()
         }
     });
@@ -89,8 +93,8 @@ pub(super) fn read(text: &[u8]) -> Result<CapturedRequest, Unreadable> {
 /// Returns the headers of a webhook request that a tool such as webhook.site has recorded as JSON. `pointer` is where
 /// the request is in the JSON. The headers there may be an object, a list of names and values, or members beside
 /// the body; `None`: there are none.
-fn headers(all: &Value, pointer: &str) -> Option<Vec<(String, String)>> {
-    let at = all.pointer(pointer)?;
+fn headers(root: &Value, pointer: &str) -> Option<Vec<(String, String)>> {
+    let at = root.pointer(pointer)?;
     let text = |value: &Value| match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),
@@ -128,18 +132,18 @@ fn headers(all: &Value, pointer: &str) -> Option<Vec<(String, String)>> {
 
 /// Returns the text of a JSON member exactly as it was written: the order of names is kept, and so are escapes.
 fn raw_member(text: &[u8], pointer: &str) -> Option<String> {
-    let mut found = std::str::from_utf8(text).ok()?;
+    let mut current = std::str::from_utf8(text).ok()?;
     for name in pointer.split('/').skip(1) {
         let next = if let Ok(index) = name.parse::<usize>() {
-            let items: Vec<&RawValue> = serde_json::from_str(found).ok()?;
+            let items: Vec<&RawValue> = serde_json::from_str(current).ok()?;
             *items.get(index)?
         } else {
-            let members: BTreeMap<String, &RawValue> = serde_json::from_str(found).ok()?;
+            let members: BTreeMap<String, &RawValue> = serde_json::from_str(current).ok()?;
             *members.get(name)?
         };
-        found = next.get();
+        current = next.get();
     }
-    Some(found.to_owned())
+    Some(current.to_owned())
 }
 
 /// Reads the time of a request in any of the ways in which tools write it. Returns Unix seconds.
@@ -154,14 +158,14 @@ fn json_time(value: &Value) -> Option<i64> {
                 number
             })
         }
-        Value::String(text) => moment(text),
+        Value::String(text) => parse_time(text),
         Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => None,
     }
 }
 
 /// Reads a time that a person or a tool has written: Unix seconds or milliseconds, RFC 3339, or without a zone in
 /// UTC. Returns Unix seconds.
-pub(in crate::verify) fn moment(text: &str) -> Option<i64> {
+pub(in crate::verify) fn parse_time(text: &str) -> Option<i64> {
     let text = text.trim();
     if let Ok(number) = text.parse::<i64>() {
         return json_time(&number.into());

@@ -41,7 +41,7 @@ no";
     let captured = read(text);
     let expected = ("POST", "/hooks/shop/hook?x=1", "sha256=ab", "");
     assert_eq!(brief(&captured, "x-hub-signature-256"), expected);
-    assert_eq!(captured.at, moment("2026-12-21T02:24:50Z"));
+    assert_eq!(captured.sent_at, parse_time("2026-12-21T02:24:50Z"));
     assert_eq!(captured.body, None);
 }
 
@@ -79,7 +79,7 @@ Payload
     assert!(body.starts_with("{\n  \"zen\""), "{body}");
     assert!(captured.is_rewritten);
     assert_eq!(
-        captured.base().as_deref(),
+        captured.base_url().as_deref(),
         Some("https://hooks.example.com")
     );
 }
@@ -127,8 +127,8 @@ fn dumps_of_the_usual_tools_are_read() {
         assert_eq!(captured.is_rewritten, is_rewritten, "{name}");
         let is_local = name == "smee" || found.1 == "/hooks/shop/hook";
         assert!(is_local, "{name}: {}", found.1);
-        let is_dated = name == "lambda" || captured.at == Some(1_620_851_624);
-        assert!(is_dated, "{name}: {:?}", captured.at);
+        let is_dated = name == "lambda" || captured.sent_at == Some(1_620_851_624);
+        assert!(is_dated, "{name}: {:?}", captured.sent_at);
     }
 }
 
