@@ -7,24 +7,24 @@ use std::{path::PathBuf, time::Duration};
 
 use jiff::Timestamp;
 use kube::{
-    Client, Resource as _, ResourceExt as _,
+    Api, Client, Resource as _, ResourceExt as _,
     runtime::events::{Event, EventType, Recorder, Reporter},
 };
 use serde_json::Value;
 
+use crate::fleet::list_ingestors;
 use api::{
-    Ingestor, IngestorStatus,
+    Ingestor,
     ingestor::{self, Missing, Waiting},
 };
 use base::time::SystemClock;
-use command::{Environment, Exit, Failure, Streams, cluster::list, connection};
+use command::{Environment, Exit, Failure, Streams, connection};
 use engine::status::waiting::WRITTEN;
 use ops::kube::{FIELD_MANAGER, date, failure::Failure as ApiFailure};
 use resources::status::{self, Target};
 
-/// Time for which a gateway must have been missing before the user can give up the events in its journal. In the
-/// first five minutes ([`WRITTEN`]), cores may still write into the statuses of Ingestors how many events wait in
-/// that gateway, which would undo the command.
+/// Time for which a gateway must have been missing. In the first five minutes ([`WRITTEN`]), cores may still write its
+/// waiting events into the statuses, which would undo the command.
 const MIN_MISSING_TIME: Duration = WRITTEN.saturating_mul(2);
 
 /// Maximum number of attempts to change an Ingestor's status that somebody else writes at the same time.
@@ -42,8 +42,7 @@ pub struct Args {
     kubeconfig: Option<PathBuf>,
 }
 
-/// Reason why `zen-fabric abandon` doesn't give up the events of a missing gateway, that is, doesn't remove them
-/// from the numbers of waiting events in the statuses of Ingestors.
+/// Reason why the events of a missing gateway aren't given up.
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error("no gateway {gateway} is missing with events{}", missing_hint(.missing))]
@@ -85,23 +84,18 @@ pub async fn run(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let client = connection::connect(args.kubeconfig.as_deref(), environment).await?;
+    let gateway = &args.gateway;
     let ingestors = ingestors_with_waiting_events(&client).await?;
-    require_long_missing(&client, &args.gateway, &ingestors).await?;
+    require_long_missing(&client, gateway, missing_in(&ingestors)).await?;
     let (mut total_events, mut ingestor_count) = (0_i64, 0_u32);
     for ingestor in ingestors {
-        let given_up = give_up(&client, ingestor, &args.gateway).await?;
-        let Some((ingestor, given_up)) = given_up else {
+        let Some((ingestor, events)) = give_up(&client, ingestor, gateway).await? else {
             continue;
         };
-        total_events = total_events.saturating_add(given_up);
+        total_events = total_events.saturating_add(events);
         ingestor_count += 1;
-        let name = format!(
-            "{}/{}",
-            ingestor.namespace().unwrap_or_default(),
-            ingestor.name_any()
-        );
-        writeln!(streams.out, "{name}: {given_up} events")?;
-        if let Err(error) = publish_event(&client, &ingestor, &args.gateway, given_up).await {
+        writeln!(streams.out, "{}: {events} events", full_name(&ingestor))?;
+        if let Err(error) = publish_event(&client, &ingestor, gateway, events).await {
             writeln!(
                 streams.err,
                 "note: the Event for this Ingestor wasn't created: {error}"
@@ -110,68 +104,58 @@ pub async fn run(
     }
     writeln!(
         streams.out,
-        "gave up {total_events} accepted events of {ingestor_count} Ingestors that waited in gateway {}",
-        args.gateway
+        "gave up {total_events} accepted events of {ingestor_count} Ingestors that waited in gateway {gateway}"
     )?;
     Ok(Exit::Success)
 }
 
 /// Returns the Ingestors whose status lists events that wait in gateways.
 async fn ingestors_with_waiting_events(client: &Client) -> Result<Vec<Ingestor>, ApiFailure> {
-    let path = Ingestor::url_path(&(), None);
     let parse_if_waiting = |object: &Value| {
         let waiting = object.pointer("/status/waiting")?.as_array()?;
-        // One that can't be read is of another release, which told of no gateway.
+        // One that can't be read is of another release, whose statuses name no gateway.
         (!waiting.is_empty()).then(|| serde_json::from_value(object.clone()).ok())?
     };
-    list(
-        client,
-        "ingestors of all namespaces",
-        &path,
-        parse_if_waiting,
-    )
-    .await
+    list_ingestors(client, parse_if_waiting).await
 }
 
 /// Returns the gateways that don't answer although accepted events wait in them.
 pub(super) async fn missing_gateways(client: &Client) -> Result<Vec<Missing>, ApiFailure> {
-    let ingestors = ingestors_with_waiting_events(client).await?;
-    Ok(ingestor::missing(statuses(&ingestors)))
+    Ok(missing_in(&ingestors_with_waiting_events(client).await?))
 }
 
-fn statuses(ingestors: &[Ingestor]) -> impl Iterator<Item = &IngestorStatus> {
-    ingestors
-        .iter()
-        .filter_map(|ingestor| ingestor.status.as_ref())
+fn missing_in(ingestors: &[Ingestor]) -> Vec<Missing> {
+    ingestor::missing(ingestors.iter().flat_map(|ingestor| &ingestor.status))
 }
 
+fn full_name(ingestor: &Ingestor) -> String {
+    let namespace = ingestor.namespace().unwrap_or_default();
+    format!("{namespace}/{}", ingestor.name_any())
+}
+
+/// Fails unless `gateway` has been missing for [`MIN_MISSING_TIME`].
 async fn require_long_missing(
     client: &Client,
     gateway: &str,
-    ingestors: &[Ingestor],
+    missing: Vec<Missing>,
 ) -> Result<(), Error> {
-    let missing = ingestor::missing(statuses(ingestors));
-    let Some(entry) = missing.iter().find(|one| one.gateway == gateway) else {
-        let gateway = gateway.to_owned();
+    let gateway = gateway.to_owned();
+    let Some(entry) = missing.iter().find(|entry| entry.gateway == gateway) else {
         return Err(Error::NotMissing { gateway, missing });
     };
     // The fleet uses the API server's clock, from which this machine's may differ.
     let now = date::ask(client, &SystemClock).await.ok_or(Error::NoTime)?;
-    let since: Option<Timestamp> = entry.since.parse().ok();
-    let missing_millis = since.map_or(0, |since| {
-        now.server.0.saturating_sub(since.as_millisecond())
-    });
+    let since = entry.since.clone();
+    let since_millis = since.parse().map(Timestamp::as_millisecond);
+    let missing_millis = since_millis.map_or(0, |millis| now.server.0.saturating_sub(millis));
     if u128::try_from(missing_millis).unwrap_or(0) < MIN_MISSING_TIME.as_millis() {
-        return Err(Error::TooSoon {
-            gateway: gateway.to_owned(),
-            since: entry.since.clone(),
-        });
+        return Err(Error::TooSoon { gateway, since });
     }
     Ok(())
 }
 
-/// Removes the number of events that wait in the missing gateway from an Ingestor's status. Returns the Ingestor
-/// and this number; `None` if the status has no such events.
+/// Removes the events that wait in the missing gateway from an Ingestor's status. Returns the Ingestor and their
+/// number; `None` if the status has no such events.
 async fn give_up(
     client: &Client,
     mut ingestor: Ingestor,
@@ -185,27 +169,21 @@ async fn give_up(
         if lost.is_empty() {
             return Ok(None);
         }
-        let events = lost
-            .iter()
-            .map(|entry| entry.events)
-            .fold(0, i64::saturating_add);
+        let counts = lost.iter().map(|entry| entry.events);
+        let events = counts.fold(0, i64::saturating_add);
         let backlog = status.backlog.unwrap_or(0).saturating_sub(events).max(0);
-        let (namespace, name) = (
-            ingestor.namespace().unwrap_or_default(),
-            ingestor.name_any(),
-        );
         let target = Target {
             uid: ingestor.uid().unwrap_or_default(),
             resource_version: ingestor.resource_version().unwrap_or_default(),
-            namespace: namespace.clone(),
-            name: name.clone(),
+            namespace: ingestor.namespace().unwrap_or_default(),
+            name: ingestor.name_any(),
         };
         attempts += 1;
         match status::abandon(client, &target, &remaining, backlog).await {
             Ok(_) => return Ok(Some((ingestor, events))),
             Err(failure) if failure.cause.code() == Some(409) && attempts < MAX_ATTEMPTS => {
-                let api: kube::Api<Ingestor> = kube::Api::namespaced(client.clone(), &namespace);
-                let Some(latest) = api.get_opt(&name).await? else {
+                let api: Api<Ingestor> = Api::namespaced(client.clone(), &target.namespace);
+                let Some(latest) = api.get_opt(&target.name).await? else {
                     return Ok(None);
                 };
                 ingestor = latest;
@@ -213,11 +191,8 @@ async fn give_up(
             // It is gone, and its events with it.
             Err(failure) if failure.cause.code() == Some(404) => return Ok(None),
             Err(failure) => {
-                return Err(Error::Refused {
-                    ingestor: format!("{namespace}/{name}"),
-                    source: Box::new(failure),
-                }
-                .into());
+                let (ingestor, source) = (full_name(&ingestor), Box::new(failure));
+                return Err(Error::Refused { ingestor, source }.into());
             }
         }
     }

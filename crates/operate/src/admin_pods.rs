@@ -9,19 +9,17 @@ use http_body_util::Full;
 use kube::Client;
 use serde_json::Value;
 
-use super::http as web;
+use super::{fleet::FleetClient, http as web};
 use command::cluster::{self, escape_query};
 use ops::kube::failure::{Cause, Failure, Verb};
 
-/// Beginning of the label selector for the Pods that the Helm chart makes. The names of components, such as
-/// `gateway`, are appended.
+/// Label selector for the chart's Pods, up to the names of components.
 const CHART_SELECTOR: &str = "app.kubernetes.io/name=zen-fabric,app.kubernetes.io/component";
 
 /// Name of the port for health checks and metrics in the Pods that the Helm chart makes.
 const ADMIN_PORT: &str = "admin";
 
-/// Longest wait for a Pod's answer to a request that the API server forwards to it (`pods/proxy`). If a firewall
-/// keeps the API server from Pods, the API server itself would try for longer.
+/// Longest wait for a Pod's answer through `pods/proxy`. Behind a firewall, the API server would try for longer.
 const PROXY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A running Pod of a gateway or a core.
@@ -38,19 +36,20 @@ pub(super) fn selector(components: &str) -> String {
     format!("{CHART_SELECTOR} in ({components})")
 }
 
-/// Returns the running Pods that the Helm chart has made for these components in a namespace.
+/// Lists the fleet's running Pods of these components.
 pub(super) async fn list_running(
-    client: &Client,
-    namespace: &str,
+    fleet: &FleetClient,
     components: &str,
 ) -> Result<Vec<AdminPod>, Failure> {
-    let selector = selector(components);
+    let (namespace, selector) = (fleet.namespace(), selector(components));
     let object = format!("pods {namespace}/{selector}");
     let selector = escape_query(&selector);
     let uri = format!("/api/v1/namespaces/{namespace}/pods?labelSelector={selector}");
-    cluster::list(client, &object, &uri, |pod| parse_pod(namespace, pod)).await
+    let parse = |pod: &Value| parse_pod(namespace, pod);
+    cluster::list(&fleet.client, &object, &uri, parse).await
 }
 
+/// Reads the admin address of a Pod. `None`: it doesn't run, or has no admin port.
 fn parse_pod(namespace: &str, pod: &Value) -> Option<AdminPod> {
     let name = pod.pointer("/metadata/name")?.as_str()?;
     let address = pod.pointer("/status/podIP")?.as_str()?;
@@ -83,26 +82,17 @@ impl AdminPod {
         }
     }
 
-    /// Returns the path of a request that the API server passes on to the Pod. The path has the port's number,
-    /// since the API server doesn't know the ports of a Pod by their names.
-    fn proxy_path(&self, path: &str) -> String {
-        let Self {
-            namespace,
-            name,
-            port,
-            ..
-        } = self;
-        format!("/api/v1/namespaces/{namespace}/pods/{name}:{port}/proxy{path}")
-    }
-
     /// Sends a `GET` request to the Pod by way of the API server, and returns the answer.
     pub(super) async fn get_via_proxy(
         &self,
         client: &Client,
         path: &str,
     ) -> Result<Bytes, Failure> {
-        let object = format!("pods/proxy {}/{}", self.namespace, self.name);
-        let request = cluster::get_raw(client, object.clone(), self.proxy_path(path));
+        let (namespace, name, port) = (&self.namespace, &self.name, self.port);
+        let object = format!("pods/proxy {namespace}/{name}");
+        // The API server knows the ports of a Pod only by their numbers.
+        let uri = format!("/api/v1/namespaces/{namespace}/pods/{name}:{port}/proxy{path}");
+        let request = cluster::get_raw(client, object.clone(), uri);
         if let Ok(answer) = tokio::time::timeout(PROXY_TIMEOUT, request).await {
             return answer;
         }
@@ -141,11 +131,8 @@ mod tests {
             ] },
             "status": { "phase": "Running", "podIP": "fd00::1" },
         });
-        let found = parse_pod("zen", &pod).unwrap();
-        assert_eq!(found.name, "core-1");
-        assert_eq!(found.url(), "http://[fd00::1]:8081");
-        let through = "/api/v1/namespaces/zen/pods/core-1:8081/proxy/metrics";
-        assert_eq!(found.proxy_path("/metrics"), through);
+        let url = parse_pod("zen", &pod).unwrap().url();
+        assert_eq!(url, "http://[fd00::1]:8081");
         pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
         assert_eq!(parse_pod("zen", &pod), None);
     }

@@ -1,14 +1,11 @@
 //! `zen-fabric approve`: shows what a remediation changes, and records the user's decision about it.
 
-use std::{
-    io::{BufRead as _, BufReader},
-    path::PathBuf,
-    time::Duration,
-};
+use std::{path::PathBuf, time::Duration};
 
 use kube::{Client, Resource as _};
 use serde_json::{Value, json};
 
+use crate::terminal::read_answer;
 use api::{
     RemediationStatus, ZenAgentRemediation,
     remediation::{Decision, Phase},
@@ -16,8 +13,7 @@ use api::{
 use command::{Environment, Exit, Failure, Streams, cluster, connection};
 use ops::kube::{call, failure::Failure as ApiFailure};
 
-/// Interval at which the command checks what a remediation does after the decision about it, for 10 seconds at
-/// most.
+/// Interval at which the remediation is read after the decision, for 10 seconds at most.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_POLLS: usize = 40;
 
@@ -97,39 +93,30 @@ pub async fn run(
         write_approval(&Value::Null).await?;
     }
     let patched = write_approval(&approval).await?;
-    let generation = patched
-        .pointer("/metadata/generation")
-        .and_then(Value::as_i64);
-    await_outcome(&client, (namespace, name), (decision, generation), streams).await
+    let generation = patched.pointer("/metadata/generation");
+    let generation = generation.and_then(Value::as_i64);
+    await_outcome(&client, namespace, name, decision, generation, streams).await
 }
 
-/// Returns the digest of the remediation's plan, which a decision must name, or an error if the remediation's phase
-/// doesn't allow the decision.
+/// Returns the digest of the plan, which a decision must name. Fails if the phase doesn't allow the decision.
 fn plan_to_decide(
     name: &str,
     remediation: &ZenAgentRemediation,
     decision: Decision,
 ) -> Result<String, Error> {
     let status = remediation.status.clone().unwrap_or_default();
-    let (phase, why) = (status.phase, condition_suffix(&status));
-    let name = name.to_owned();
+    let (name, why) = (name.to_owned(), condition_suffix(&status));
     let is_allowed = match decision {
-        Decision::Approve | Decision::Deny => phase == Some(Phase::Proposed),
-        Decision::Undo => matches!(phase, Some(Phase::Succeeded | Phase::Failed)),
+        Decision::Approve | Decision::Deny => status.phase == Some(Phase::Proposed),
+        Decision::Undo => matches!(status.phase, Some(Phase::Succeeded | Phase::Failed)),
     };
-    match (status.plan, phase) {
-        (Some(plan), _) if is_allowed => Ok(plan),
-        (_, Some(phase)) => Err(Error::Phase {
-            name,
-            phase: phase.as_str(),
-            why,
-        }),
-        (_, None) if why.is_empty() => Err(Error::NoPlan(name)),
-        (_, None) => Err(Error::Phase {
-            name,
-            phase: "not planned",
-            why,
-        }),
+    match status.plan {
+        Some(plan) if is_allowed => Ok(plan),
+        _ if status.phase.is_none() && why.is_empty() => Err(Error::NoPlan(name)),
+        _ => {
+            let phase = status.phase.map_or("not planned", Phase::as_str);
+            Err(Error::Phase { name, phase, why })
+        }
     }
 }
 
@@ -144,10 +131,8 @@ fn print_plan(
     decision: Decision,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let (spec, status) = (
-        &remediation.spec,
-        remediation.status.clone().unwrap_or_default(),
-    );
+    let spec = &remediation.spec;
+    let status = remediation.status.clone().unwrap_or_default();
     let target = &spec.target;
     let in_namespace = target.namespace.as_ref();
     let in_namespace = in_namespace.map(|name| format!(" in namespace {name}"));
@@ -186,31 +171,30 @@ fn print_plan(
 fn confirm(question: &str, streams: &mut Streams<'_>) -> Result<bool, Failure> {
     write!(streams.out, "{question}? [y/N] ")?;
     streams.out.flush()?;
-    let mut line = String::new();
-    BufReader::new(&mut *streams.input).read_line(&mut line)?;
-    Ok(["y", "yes"].contains(&line.trim().to_lowercase().as_str()))
+    let answer = read_answer(streams)?.to_lowercase();
+    Ok(answer == "y" || answer == "yes")
 }
 
-/// Returns the name of the user who runs the command, as the API server knows it. The API of `dev` has no users:
-/// the name is `dev`.
+/// Returns the user's name, as the API server knows it; `dev` for the API of `dev`, which has no users.
 async fn current_user(client: &Client) -> Result<String, ApiFailure> {
     let uri = "/apis/authentication.k8s.io/v1/selfsubjectreviews".to_owned();
     let review = json!({
         "apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview",
     });
-    let review = match cluster::create(client, "your name".to_owned(), uri, &review).await {
-        Ok(review) => review,
-        Err(failure) if failure.cause.code() == Some(404) => return Ok("dev".to_owned()),
-        Err(failure) => return Err(failure),
-    };
-    Ok(cluster::text_at(&review, "/status/userInfo/username").to_owned())
+    match cluster::create(client, "your name".to_owned(), uri, &review).await {
+        Ok(review) => Ok(cluster::text_at(&review, "/status/userInfo/username").to_owned()),
+        Err(failure) if failure.cause.code() == Some(404) => Ok("dev".to_owned()),
+        Err(failure) => Err(failure),
+    }
 }
 
 /// Prints what the remediation does after the decision, or how to follow it if it takes more than 10 seconds.
 async fn await_outcome(
     client: &Client,
-    (namespace, name): (&str, &str),
-    (decision, generation): (Decision, Option<i64>),
+    namespace: &str,
+    name: &str,
+    decision: Decision,
+    generation: Option<i64>,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let mut last_condition = String::new();
@@ -225,12 +209,12 @@ async fn await_outcome(
         }
         let phase = status.phase.map_or("", Phase::as_str);
         writeln!(streams.out, "{phase}{}", condition_suffix(&status))?;
-        let succeeded = match decision {
-            Decision::Approve => status.phase == Some(Phase::Succeeded),
-            Decision::Deny => status.phase == Some(Phase::Denied),
-            Decision::Undo => status.phase == Some(Phase::Undone),
+        let expected = match decision {
+            Decision::Approve => Phase::Succeeded,
+            Decision::Deny => Phase::Denied,
+            Decision::Undo => Phase::Undone,
         };
-        return Ok(Exit::of(succeeded));
+        return Ok(Exit::of(status.phase == Some(expected)));
     }
     writeln!(
         streams.out,

@@ -35,8 +35,7 @@ use peer::{
     ca::{self, Authority, LEAF_DAYS, Pair},
 };
 
-/// Interval at which `--watch` checks whether the certificate authority has changed, or the certificate must be
-/// renewed.
+/// Interval at which `--watch` checks whether the authority has changed or the certificate must be renewed.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Age at which a certificate is renewed: two thirds of its lifetime, so that a failure leaves days to fix it.
@@ -138,10 +137,9 @@ async fn run_ca(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let create = || Authority::create(Some(SystemClock.now())).map(|(_, pair)| pair);
     let Some(name) = &args.secret else {
         let dir = args.out.clone().unwrap_or_default();
-        let outcome = ensure_ca_in_files(&dir, create)?;
+        let outcome = ensure_ca_in_files(&dir)?;
         writeln!(streams.out, "{}: {outcome}", dir.display())?;
         return Ok(Exit::Success);
     };
@@ -149,7 +147,7 @@ async fn run_ca(
     let namespace = args.namespace.as_deref();
     let namespace = namespace.or_else(|| command::variable(environment, "ZEN_FABRIC_NAMESPACE"));
     let namespace = namespace.map_or_else(|| Config::default().fleet.namespace, str::to_owned);
-    let outcome = ensure_ca_in_secret(client, &namespace, name, &args.fleet, create).await?;
+    let outcome = ensure_ca_in_secret(client, &namespace, name, &args.fleet).await?;
     writeln!(streams.out, "secret {namespace}/{name}: {outcome}")?;
     Ok(Exit::Success)
 }
@@ -157,18 +155,17 @@ async fn run_ca(
 const CREATED: &str = "made a new authority";
 const ALREADY_EXISTS: &str = "already has a CA, which was left as it is";
 
-fn ensure_ca_in_files(
-    dir: &Path,
-    create: impl FnOnce() -> Result<Pair, ca::Error>,
-) -> Result<&'static str, Failure> {
+fn create_ca() -> Result<Pair, ca::Error> {
+    Authority::create(Some(SystemClock.now())).map(|(_, pair)| pair)
+}
+
+fn ensure_ca_in_files(dir: &Path) -> Result<&'static str, Failure> {
     if dir.join("tls.crt").exists() || dir.join("tls.key").exists() {
-        Authority::read(dir).map_err(|source| {
-            let object = format!("authority in {}", dir.display());
-            Error { object, source }
-        })?;
+        let object = format!("authority in {}", dir.display());
+        Authority::read(dir).map_err(|source| Error { object, source })?;
         return Ok(ALREADY_EXISTS);
     }
-    create()?.keep(dir)?;
+    create_ca()?.keep(dir)?;
     Ok(CREATED)
 }
 
@@ -177,36 +174,33 @@ async fn ensure_ca_in_secret(
     namespace: &str,
     name: &str,
     fleet: &str,
-    create: impl FnOnce() -> Result<Pair, ca::Error>,
 ) -> Result<&'static str, Failure> {
     let object = format!("secret {namespace}/{name}");
     let collection = format!("/api/v1/namespaces/{namespace}/secrets");
-    let get_secret = async || {
-        cluster::get_optional(&client, object.clone(), format!("{collection}/{name}")).await
-    };
+    let uri = format!("{collection}/{name}");
+    let get_secret = async || cluster::get_optional(&client, object.clone(), uri.clone()).await;
     if let Some(secret) = get_secret().await? {
-        return check_existing_ca(&object, secret);
+        return check_existing_ca(object, secret);
     }
-    let pair = create()?;
+    let pair = create_ca()?;
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls",
         "metadata": { "name": name, "labels": { "zen.io/fleet": fleet } },
         "stringData": { "tls.crt": pair.certificate, "tls.key": *pair.key },
     });
-    match cluster::create(&client, object.clone(), collection.clone(), &secret).await {
+    match cluster::create(&client, object.clone(), collection, &secret).await {
         Ok(_) => Ok(CREATED),
         // Another one was quicker: its authority is as good.
         Err(failure) if failure.cause.code() == Some(409) => match get_secret().await? {
-            Some(secret) => check_existing_ca(&object, secret),
+            Some(secret) => check_existing_ca(object, secret),
             None => Err(failure.into()),
         },
         Err(failure) => Err(failure.into()),
     }
 }
 
-/// Checks that an existing Secret has a usable certificate authority, from which Pods can get certificates. Changes
-/// nothing, and returns a text that tells the user that the old authority was kept.
-fn check_existing_ca(object: &str, secret: Value) -> Result<&'static str, Failure> {
+/// Checks that an existing Secret has a usable certificate authority, and returns the message for the user.
+fn check_existing_ca(object: String, secret: Value) -> Result<&'static str, Failure> {
     let data = serde_json::from_value::<Secret>(secret)?.data;
     let text = |name: &str| {
         let stored = data.as_ref().and_then(|data| data.get(name));
@@ -214,12 +208,8 @@ fn check_existing_ca(object: &str, secret: Value) -> Result<&'static str, Failur
         Zeroizing::new(String::from_utf8_lossy(bytes).into_owned())
     };
     let (certificate, key) = (text("tls.crt"), text("tls.key"));
-    Authority::of(("tls.crt".into(), &certificate), ("tls.key".into(), &key)).map_err(
-        |source| {
-            let object = object.to_owned();
-            Error { object, source }
-        },
-    )?;
+    Authority::of(("tls.crt".into(), &certificate), ("tls.key".into(), &key))
+        .map_err(|source| Error { object, source })?;
     Ok(ALREADY_EXISTS)
 }
 
@@ -255,8 +245,7 @@ fn ca_digest(dir: &Path) -> Option<[u8; 32]> {
     Some(digest.finalize().into())
 }
 
-/// Renews the certificate until a signal comes. A failure leaves the old one in place, and `/readyz`
-/// says why.
+/// Renews the certificate until a signal comes. A failure leaves the old one in place, and `/readyz` says why.
 async fn keep_renewing(
     args: &Peer,
     identity: &PeerIdentity,
@@ -319,12 +308,9 @@ mod tests {
     #[test]
     fn incomplete_ca_is_kept_and_reported() {
         let dir = tempfile::tempdir().unwrap();
-        let create = || Authority::create(None).map(|(_, pair)| pair);
-        assert_eq!(ensure_ca_in_files(dir.path(), create).unwrap(), CREATED);
+        assert_eq!(ensure_ca_in_files(dir.path()).unwrap(), CREATED);
         fs::remove_file(dir.path().join("tls.crt")).unwrap();
-        let message = ensure_ca_in_files(dir.path(), create)
-            .unwrap_err()
-            .to_string();
+        let message = ensure_ca_in_files(dir.path()).unwrap_err().to_string();
         assert!(message.contains("delete it"), "{message}");
         assert!(message.contains("tls.crt"), "{message}");
     }

@@ -27,8 +27,8 @@ use command::{
     connection::{ClusterAccess, choose_access},
     output::Format,
 };
-use coordination::records::{Grant, Life, MemberState, ShardMapSpec};
-use ops::kube::fence::{POLICY, missing};
+use coordination::records::{Grant, Life, MemberRecord, MemberState, ShardMapSpec};
+use ops::kube::fence::{self, POLICY};
 
 /// Interval at which `zen-fabric check` reads the leader's Lease until it is renewed.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -84,9 +84,9 @@ impl Finding {
     }
 }
 
-/// Creates the result of a check of the fleet, with the text `right` if `ok` is true, or else `wrong`.
-pub(super) fn finding(ok: bool, right: impl Into<String>, wrong: impl Into<String>) -> Finding {
-    let text = if ok { right.into() } else { wrong.into() };
+/// Creates a finding with the text `if_ok` or `if_not`, according to `ok`.
+pub(super) fn finding(ok: bool, if_ok: impl Into<String>, if_not: impl Into<String>) -> Finding {
+    let text = if ok { if_ok.into() } else { if_not.into() };
     Finding { ok, text }
 }
 
@@ -97,7 +97,7 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let deadline = SystemClock.instant() + args.timeout;
     let (findings, notes, healthy) = loop {
-        // Only the notes of the last look are printed.
+        // Only the notes of the last round are printed.
         let mut notes = Vec::new();
         let mut quiet = Streams {
             input: &mut io::empty(),
@@ -120,11 +120,8 @@ pub async fn run(
         }
         Format::Text => {
             for Finding { ok, text } in &findings {
-                writeln!(
-                    streams.out,
-                    "{} {text}",
-                    if *ok { "ok   " } else { "WRONG" }
-                )?;
+                let label = if *ok { "ok   " } else { "WRONG" };
+                writeln!(streams.out, "{label} {text}")?;
             }
         }
     }
@@ -142,19 +139,19 @@ async fn run_checks(
     let lease_timeout = args.timeout.max(MIN_LEASE_TIMEOUT);
     let mut findings = check_fleet(&fleet_client, lease_timeout, streams).await?;
     findings.extend(incoming::check_services(&fleet_client).await);
-    let FleetClient { client, names } = &fleet_client;
-    for note in grants::cross_namespace_notes(client, &names.namespace).await {
+    let client = &fleet_client.client;
+    for note in grants::cross_namespace_notes(&fleet_client).await {
         writeln!(streams.err, "note: {note}")?;
     }
     // A user who may not read Ingestors has got a note already.
-    findings.extend(incoming::check_endpoints(client).await.unwrap_or_default());
+    let endpoints = incoming::check_endpoints(client).await;
+    findings.extend(endpoints.unwrap_or_default());
     findings.extend(check_namespace_annotations(client).await);
     findings.extend(check_processes(args, environment, &fleet_client, streams).await?);
     Ok(findings)
 }
 
-/// Checks the health of gateways and cores by their metrics: for example, whether certificates expire soon, a
-/// journal is almost full, or a clock is wrong.
+/// Checks gateways and cores by their metrics: certificates, journals and clocks.
 async fn check_processes(
     args: &Args,
     environment: &Environment,
@@ -167,20 +164,19 @@ async fn check_processes(
         let answer = admin_pods::get(&http, url, METRICS_PATH).await;
         findings.extend(metrics::check(url, answer, args.certificates));
     }
-    let FleetClient { client, names } = fleet_client;
     if !args.metrics_url.is_empty() {
         return Ok(findings);
     }
     let runs_in_cluster =
         choose_access(args.kubeconfig.as_deref(), environment) == Some(ClusterAccess::Pod);
     // A fleet that somebody has installed in another way has none of these Pods.
-    let pods = admin_pods::list_running(client, &names.namespace, "core,gateway").await;
+    let pods = admin_pods::list_running(fleet_client, "core,gateway").await;
     let pods = pods.unwrap_or_default();
     let requests = pods.iter().map(|pod| async {
         if runs_in_cluster {
             admin_pods::get(&http, &pod.url(), METRICS_PATH).await
         } else {
-            let answer = pod.get_via_proxy(client, METRICS_PATH).await;
+            let answer = pod.get_via_proxy(&fleet_client.client, METRICS_PATH).await;
             answer.map_err(|failure| failure.to_string())
         }
     });
@@ -223,7 +219,7 @@ pub(super) async fn check_fleet(
         findings.push(finding(
             exists,
             format!("the admission policy {POLICY} is in force"),
-            missing(),
+            fence::missing(),
         ));
     }
     Ok(findings)
@@ -239,19 +235,15 @@ async fn check_leader(fleet_client: &FleetClient, timeout: Duration) -> Result<F
     let renewal = async {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            match fleet_client.leader().await? {
-                Some((_, version)) if version == first_version => {}
-                Some((holder, _)) => return Ok::<_, Failure>(Some(holder)),
-                None => return Ok(None),
+            match fleet_client.leader().await {
+                Ok(Some((_, version))) if version == first_version => {}
+                changed => return changed,
             }
         }
     };
-    let leader = match tokio::time::timeout(timeout, renewal).await {
-        Ok(renewal) => renewal?,
-        Err(_elapsed) => None,
-    };
-    Ok(match leader {
-        Some(holder) => Finding::passed(format!("{holder} leads")),
+    let leader = tokio::time::timeout(timeout, renewal).await;
+    Ok(match leader.unwrap_or(Ok(None))? {
+        Some((holder, _)) => Finding::passed(format!("{holder} leads")),
         None => Finding::failed(format!(
             "the leader {holder} hasn't renewed its Lease for {timeout:?}: check the logs of the cores"
         )),
@@ -263,41 +255,35 @@ fn check_missing_gateways(missing: &[Missing]) -> Vec<Finding> {
     if missing.is_empty() {
         return vec![Finding::passed("no events wait in missing gateways")];
     }
-    let answer = missing.iter().map(|one| {
-        let Missing {
-            gateway,
-            since,
-            events,
-        } = one;
-        let why = format!(
+    let problem = |Missing {
+                       gateway,
+                       since,
+                       events,
+                   }: &Missing| {
+        Finding::failed(format!(
             "gateway {gateway} hasn't responded since {since}, and {events} accepted events wait on its volume: bring it back, or give them up (zen-fabric abandon {gateway})"
-        );
-        Finding::failed(why)
-    });
-    answer.collect()
+        ))
+    };
+    missing.iter().map(problem).collect()
 }
 
-/// Checks the annotations by which Namespaces set their limits. Returns only annotations that can't be used, and
-/// nothing if Namespaces may not be listed.
+/// Returns a finding for each unusable limit in the annotations of Namespaces; none if these may not be listed.
 async fn check_namespace_annotations(client: &kube::Client) -> Vec<Finding> {
-    let namespaces: Api<Namespace> = Api::all(client.clone());
-    let listed = namespaces.list_metadata(&ListParams::default()).await;
-    let listed = listed.map(|list| list.items).unwrap_or_default();
-    let wrong = listed.iter().flat_map(|namespace| {
-        let complaints = tenant::complaints(namespace.annotations());
+    let api: Api<Namespace> = Api::all(client.clone());
+    let namespaces = api.list_metadata(&ListParams::default()).await;
+    let mut findings = Vec::new();
+    for namespace in namespaces.map(|list| list.items).unwrap_or_default() {
         let name = namespace.name_any();
-        complaints.into_iter().map(move |wrong| {
-            let why = format!(
-                "gateways ignore an annotation of namespace {name}, and use their flags: {wrong}"
-            );
-            Finding::failed(why)
-        })
-    });
-    wrong.collect()
+        for complaint in tenant::complaints(namespace.annotations()) {
+            findings.push(Finding::failed(format!(
+                "gateways ignore an annotation of namespace {name}, and use their flags: {complaint}"
+            )));
+        }
+    }
+    findings
 }
 
-/// Returns why the statuses of Ingestors may be old: there is no leader, or some Ingestors have no core that would
-/// write them.
+/// Returns why the statuses of Ingestors may be old: there is no leader, or some buckets have no running core.
 pub(super) async fn why_statuses_may_be_stale(
     fleet_client: &FleetClient,
     streams: &mut Streams<'_>,
@@ -330,49 +316,48 @@ fn check_bucket_owners(map: &ShardMapSpec) -> Finding {
 
 /// Checks the `ShardMap` and the cores' Leases.
 fn check_members(fleet: &Fleet) -> Vec<Finding> {
-    let map = &fleet.map;
-    let inactive: Vec<String> = map
-        .members
-        .iter()
-        // The dead stay in the map for a while. What they had is owned by others, or told above.
-        .filter(|(_, member)| !matches!(member.state, MemberState::Active | MemberState::Down))
-        .map(|(pod, member)| format!("{} is {:?}", pod.0, member.state))
-        .collect();
-    let live = fleet.leases.iter().filter(|lease| lease.life == Life::Live);
-    let builds: BTreeSet<&str> = live.map(|lease| &*lease.build).collect();
-    let builds: Vec<&str> = builds.into_iter().collect();
-    let active = map.members.values();
-    let active = active
-        .filter(|member| member.state == MemberState::Active)
-        .count();
+    let moving = fleet.map.moves.len();
     vec![
-        check_bucket_owners(map),
+        check_bucket_owners(&fleet.map),
         finding(
-            map.moves.is_empty(),
+            moving == 0,
             "no bucket is moving",
             format!(
-                "{} buckets are moving: a core has joined or is leaving; check again in a minute",
-                map.moves.len()
+                "{moving} buckets are moving: a core has joined or is leaving; check again in a minute"
             ),
         ),
-        finding(
-            inactive.is_empty() && active > 0,
-            format!("{active} cores are active"),
-            if inactive.is_empty() {
-                "no core is active".to_owned()
-            } else {
-                inactive.join(", ")
-            },
-        ),
-        finding(
-            builds.len() == 1,
-            format!("every core runs {}", builds.concat()),
-            if builds.is_empty() {
-                "the versions of the cores are unknown, because no Lease of a core can be read"
-                    .to_owned()
-            } else {
-                format!("cores run different builds: {}", builds.join(", "))
-            },
-        ),
+        check_cores_active(&fleet.map),
+        check_same_build(&fleet.leases),
     ]
+}
+
+fn check_cores_active(map: &ShardMapSpec) -> Finding {
+    let (mut active, mut inactive) = (0, Vec::new());
+    for (pod, member) in &map.members {
+        match member.state {
+            MemberState::Active => active += 1,
+            // The dead stay in the map for a while. Their buckets have a check of their own.
+            MemberState::Down => {}
+            MemberState::Draining | MemberState::Unreachable => {
+                inactive.push(format!("{} is {:?}", pod.0, member.state));
+            }
+        }
+    }
+    if !inactive.is_empty() {
+        return Finding::failed(inactive.join(", "));
+    }
+    let summary = format!("{active} cores are active");
+    finding(active > 0, summary, "no core is active")
+}
+
+fn check_same_build(leases: &[MemberRecord]) -> Finding {
+    let live = leases.iter().filter(|lease| lease.life == Life::Live);
+    let builds: BTreeSet<&str> = live.map(|lease| &*lease.build).collect();
+    match Vec::from_iter(builds).as_slice() {
+        [] => Finding::failed(
+            "the versions of the cores are unknown, because no Lease of a core can be read",
+        ),
+        [build] => Finding::passed(format!("every core runs {build}")),
+        builds => Finding::failed(format!("cores run different builds: {}", builds.join(", "))),
+    }
 }

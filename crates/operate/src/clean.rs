@@ -1,15 +1,11 @@
 //! `zen-fabric clean observations`: removes old Observations, whatever their time to live.
 
-use std::{
-    collections::BTreeMap,
-    io::{BufRead as _, BufReader},
-    path::PathBuf,
-    time::Duration,
-};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use clap::builder::NonEmptyStringValueParser as NonEmpty;
 use tokio::time::{Interval, MissedTickBehavior};
 
+use crate::terminal::read_answer;
 use api::{duration, observation::Severity};
 use base::{
     Millis,
@@ -18,7 +14,7 @@ use base::{
 use command::{Environment, Exit, Failure, Streams, cluster::escape_query, connection};
 use engine::retention::due::window_is_open;
 use ops::kube::failure::Failure as ApiFailure;
-use resources::observations::{Aging, Observations, Page};
+use resources::observations::{Aging, Observations};
 
 /// Number of Observations on one page of a list.
 const PAGE_SIZE: u32 = 500;
@@ -36,7 +32,7 @@ const MAX_LISTED: usize = 3;
 #[derive(clap::Args, Debug)]
 pub struct Args {
     #[command(subcommand)]
-    what: Command,
+    command: Command,
 }
 
 #[derive(clap::Subcommand, Debug)]
@@ -81,10 +77,9 @@ fn parse_age(text: &str) -> Result<Duration, String> {
     } else {
         duration::parse(rest).ok()
     };
-    let age = days
-        .zip(rest)
-        .map(|(days, rest)| Duration::from_hours(24 * days) + rest);
-    age.ok_or_else(|| "write days, hours, minutes and seconds such as 30d, 12h or 1d12h".to_owned())
+    let hint = "write days, hours, minutes and seconds such as 30d, 12h or 1d12h";
+    let (days, rest) = days.zip(rest).ok_or(hint)?;
+    Ok(Duration::from_hours(24 * days) + rest)
 }
 
 fn parse_severity(text: &str) -> Result<Severity, String> {
@@ -104,24 +99,20 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let Command::Observations(selection) = &args.what;
+    let Command::Observations(selection) = &args.command;
     let client = connection::connect(selection.kubeconfig.as_deref(), environment).await?;
     let observations = Observations::new(client);
     if !selection.yes {
         let matches = selection.count(&observations).await?;
-        let count: u64 = matches.values().map(|matches| matches.count).sum();
-        for (namespace, matches) in &matches {
-            let more = if matches.count > MAX_LISTED as u64 {
+        let count: u64 = matches.values().map(|namespace| namespace.count).sum();
+        for (namespace, NamespaceMatches { count, first_names }) in matches {
+            let names = first_names.join(", ");
+            let more = if count > MAX_LISTED as u64 {
                 ", …"
             } else {
                 ""
             };
-            let names = matches.first_names.join(", ");
-            writeln!(
-                streams.out,
-                "{namespace}: {} ({names}{more})",
-                matches.count
-            )?;
+            writeln!(streams.out, "{namespace}: {count} ({names}{more})")?;
         }
         if selection.dry_run || count == 0 {
             writeln!(streams.out, "{count} Observations would be removed")?;
@@ -129,9 +120,7 @@ pub async fn run(
         }
         write!(streams.err, "Remove these {count} Observations? [y/N] ")?;
         streams.err.flush()?;
-        let mut answer = String::new();
-        BufReader::new(&mut *streams.input).read_line(&mut answer)?;
-        if !matches!(answer.trim(), "y" | "Y" | "yes") {
+        if !matches!(&*read_answer(streams)?, "y" | "Y" | "yes") {
             writeln!(
                 streams.err,
                 "Nothing was removed. --yes removes without asking."
@@ -145,33 +134,36 @@ pub async fn run(
 }
 
 impl Selection {
+    /// Returns the parameters by which the API server selects labels and severities, each with a `&` before it.
+    fn query(&self) -> String {
+        let mut query = String::new();
+        if let Some(labels) = &self.selector {
+            query = format!("&labelSelector={}", escape_query(labels));
+        }
+        // A field selector knows no "or", so it names what is to stay.
+        let mut excluded = vec!["critical", "high", "medium", "low", "info"];
+        let is_excluded = |severity| !self.severity.contains(&severity);
+        excluded.retain(|name| parse_severity(name).is_ok_and(is_excluded));
+        if !self.severity.is_empty() && !excluded.is_empty() {
+            let fields = format!("spec.severity!={}", excluded.join(",spec.severity!="));
+            query = format!("{query}&fieldSelector={}", escape_query(&fields));
+        }
+        query
+    }
+
+    /// Returns the selected Observations of one page, and the token of the next page.
     async fn list_page(
         &self,
         observations: &Observations,
-        continue_token: Option<&str>,
-    ) -> Result<Page, ApiFailure> {
-        let mut query = String::new();
-        if let Some(labels) = &self.selector {
-            query.push_str("&labelSelector=");
-            query.push_str(&escape_query(labels));
-        }
-        // A field selector knows no "or", so it names what is to stay.
-        let severities = ["critical", "high", "medium", "low", "info"];
-        let excluded = severities.iter().filter(|name| {
-            !self.severity.is_empty()
-                && parse_severity(name).is_ok_and(|severity| !self.severity.contains(&severity))
-        });
-        let excluded: Vec<_> = excluded
-            .map(|name| format!("spec.severity!={name}"))
-            .collect();
-        if !excluded.is_empty() {
-            query.push_str("&fieldSelector=");
-            query.push_str(&escape_query(&excluded.join(",")));
-        }
-        let namespace = self.namespace.as_deref();
-        observations
-            .selected(namespace, &query, PAGE_SIZE, continue_token)
-            .await
+        token: Option<&str>,
+    ) -> Result<(Vec<Aging>, Option<String>), ApiFailure> {
+        let (namespace, query) = (self.namespace.as_deref(), self.query());
+        let page = observations.selected(namespace, &query, PAGE_SIZE, token);
+        let mut page = page.await?;
+        let now = page.date().unwrap_or_else(|| SystemClock.now());
+        page.items.retain(|object| self.selects(object, now));
+        let next = page.next().map(str::to_owned);
+        Ok((page.items, next))
     }
 
     /// Returns whether the command removes an Observation. One that still counts repetitions of its event stays:
@@ -183,6 +175,7 @@ impl Selection {
             && !window_is_open(object, now)
     }
 
+    /// Counts the selected Observations of each namespace.
     async fn count(
         &self,
         observations: &Observations,
@@ -190,16 +183,14 @@ impl Selection {
         let mut by_namespace: BTreeMap<String, NamespaceMatches> = BTreeMap::new();
         let mut next = None;
         loop {
-            let page = self.list_page(observations, next.as_deref()).await?;
-            let now = page.date().unwrap_or_else(|| SystemClock.now());
-            next = page.next().map(str::to_owned);
-            for object in page.items.iter().filter(|object| self.selects(object, now)) {
-                let meta = &object.metadata;
-                let matches = by_namespace.entry(meta.namespace.clone().unwrap_or_default());
-                let matches = matches.or_default();
+            let selected;
+            (selected, next) = self.list_page(observations, next.as_deref()).await?;
+            for Aging { metadata, .. } in selected {
+                let namespace = metadata.namespace.unwrap_or_default();
+                let matches = by_namespace.entry(namespace).or_default();
                 matches.count += 1;
                 if matches.first_names.len() < MAX_LISTED {
-                    matches.first_names.extend(meta.name.clone());
+                    matches.first_names.extend(metadata.name);
                 }
             }
             if next.is_none() {
@@ -208,6 +199,7 @@ impl Selection {
         }
     }
 
+    /// Removes the selected Observations, and returns their number.
     async fn remove(
         &self,
         observations: &Observations,
@@ -217,18 +209,16 @@ impl Selection {
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut removed, mut reported_at, mut next) = (0, SystemClock.instant(), None);
         loop {
-            let page = match self.list_page(observations, next.as_deref()).await {
-                Ok(page) => page,
+            let selected;
+            (selected, next) = match self.list_page(observations, next.as_deref()).await {
                 // The API server forgets a list after some minutes. The rest is in a new list.
                 Err(failure) if next.is_some() && failure.cause.code() == Some(410) => {
                     next = None;
                     continue;
                 }
-                Err(failure) => return Err(failure.into()),
+                page => page?,
             };
-            let now = page.date().unwrap_or_else(|| SystemClock.now());
-            next = page.next().map(str::to_owned);
-            for object in page.items.iter().filter(|object| self.selects(object, now)) {
+            for object in &selected {
                 removed += u64::from(remove_one(observations, object, &mut pace).await?);
                 let now = SystemClock.instant();
                 if now.saturating_duration_since(reported_at) >= PROGRESS_INTERVAL {

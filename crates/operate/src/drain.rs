@@ -1,6 +1,6 @@
 //! `zen-fabric drain` and `undrain`: make one core give its work away and stay in the fleet, or take work again.
 
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 
 use super::replicas::{self, Replica};
 use command::{Environment, Exit, Failure, Streams, output::Format};
@@ -39,12 +39,12 @@ pub use Action as What;
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error(
-        "{pod} still owns {left} buckets after {waited:?}, because no other core can take them (see zen-fabric status). It keeps processing them until one can"
+        "{pod} still owns {owned} buckets after {timeout:?}, because no other core can take them (see zen-fabric status). It keeps processing them until one can"
     )]
-    Left {
+    StillOwns {
         pod: String,
-        left: usize,
-        waited: Duration,
+        owned: usize,
+        timeout: Duration,
     },
     #[error("no core {pod} answers; those that do: {}", .others.join(", "))]
     Unknown { pod: String, others: Vec<String> },
@@ -56,74 +56,71 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let dirs: Vec<PathBuf> = args.replica_flags.dirs(environment)?;
-    let (replica, status) = find_replica(args, &dirs).await?;
-    let path = match action {
-        Action::Drain => "/fleet/drain",
-        Action::Undrain => "/fleet/undrain",
+    let pod = &args.pod;
+    let replicas = args.replica_flags.replicas(environment)?;
+    let (replica, status) = find_replica(&replicas, pod).await?;
+    let message = match action {
+        Action::Drain => {
+            replica.post("/fleet/drain").await?;
+            wait_until_drained(replica, pod, args.timeout).await?;
+            let buckets = owned_buckets(&status, pod);
+            format!(
+                "{pod} has moved its {buckets} buckets to other cores, and gets no work until `zen-fabric undrain {pod}`"
+            )
+        }
+        Action::Undrain => {
+            replica.post("/fleet/undrain").await?;
+            format!("{pod} may get work again")
+        }
     };
-    let buckets_before = owned_buckets(&status, &args.pod);
-    replica.post(path).await?;
-    if action == Action::Drain {
-        wait_until_drained(args, &replica).await?;
+    match args.output {
+        Format::Json => streams.print_json(&replica.status().await?)?,
+        Format::Text => writeln!(streams.out, "{message}")?,
     }
-    if args.output == Format::Json {
-        let status = replica.status().await?;
-        streams.print_json(&status)?;
-        return Ok(Exit::Success);
-    }
-    if action == Action::Undrain {
-        writeln!(streams.out, "{} may get work again", args.pod)?;
-        return Ok(Exit::Success);
-    }
-    writeln!(
-        streams.out,
-        "{} has moved its {buckets_before} buckets to other cores, and gets no work until `zen-fabric undrain {}`",
-        args.pod, args.pod
-    )?;
     Ok(Exit::Success)
 }
 
-/// Returns the core that runs in the Pod `args.pod`, if it answers.
-async fn find_replica(args: &Args, dirs: &[PathBuf]) -> Result<(Replica, Status), Failure> {
+/// Returns the core that runs in this Pod, and its status. Fails if it doesn't answer.
+async fn find_replica<'r>(
+    replicas: &'r [Replica],
+    pod: &str,
+) -> Result<(&'r Replica, Status), Failure> {
     let mut others = Vec::new();
-    for answer in replicas::core_statuses(&args.replica_flags, dirs).await? {
-        if answer.1.pod == args.pod {
-            return Ok(answer);
+    for (replica, status) in replicas::core_statuses(replicas).await? {
+        if status.pod == pod {
+            return Ok((replica, status));
         }
-        others.push(answer.1.pod);
+        others.push(status.pod);
     }
-    let pod = args.pod.clone();
+    let pod = pod.to_owned();
     Err(Error::Unknown { pod, others }.into())
 }
 
-async fn wait_until_drained(args: &Args, replica: &Replica) -> Result<(), Failure> {
-    let mut left = 0;
-    let waiting = async {
+async fn wait_until_drained(
+    replica: &Replica,
+    pod: &str,
+    timeout: Duration,
+) -> Result<(), Failure> {
+    let mut owned = 0;
+    let polling = async {
         loop {
-            left = owned_buckets(&replica.status().await?, &args.pod);
-            if left == 0 {
+            owned = owned_buckets(&replica.status().await?, pod);
+            if owned == 0 {
                 return Ok(());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    match tokio::time::timeout(args.timeout, waiting).await {
-        Ok(outcome) => outcome,
-        Err(_elapsed) => Err(Error::Left {
-            pod: args.pod.clone(),
-            left,
-            waited: args.timeout,
-        }
-        .into()),
-    }
+    let outcome = tokio::time::timeout(timeout, polling).await;
+    outcome.map_err(|_elapsed| Error::StillOwns {
+        pod: pod.to_owned(),
+        owned,
+        timeout,
+    })?
 }
 
 /// Returns the number of buckets that the Pod owns, also under earlier identities from before a restart.
 fn owned_buckets(status: &Status, pod: &str) -> usize {
-    let members = status.members.iter();
-    members
-        .filter(|member| member.pod == pod)
-        .map(|member| member.buckets)
-        .sum()
+    let members = status.members.iter().filter(|member| member.pod == pod);
+    members.map(|member| member.buckets).sum()
 }

@@ -8,12 +8,15 @@ mod fixture;
 mod judge;
 mod ledger;
 mod pods;
-mod print;
 mod region;
 mod report;
 mod traffic;
 
-use std::{path::PathBuf, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use http::{HeaderValue, Method, Uri};
 use kube::Client;
@@ -22,25 +25,27 @@ use uuid::Uuid;
 
 use self::{
     fixture::Fixture,
-    judge::{Limits, Verdict, millis},
+    judge::{Limits, Timeline, judge, millis},
     pods::{Kind, Pods},
     region::RegionNames,
     report::Report,
+    traffic::Traffic,
 };
 use super::{
+    check::Finding,
     fleet::FleetClient,
     http::Client as Http,
     replicas::duration,
     send::{deliver::Template, sign::Scheme},
 };
+use base::time::{Clock as _, SystemClock};
 use command::{Environment, Exit, Failure, Streams};
 use ops::shutdown::Signals;
 
 /// Interval at which a drill checks whether the fleet has recovered from the disturbance.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Longest time for removing the objects that `zen-fabric drill` has created for its test events: an Ingestor, a
-/// Secret and Observations.
+/// Longest time for removing the drill's Ingestor, Secret and Observations.
 const CLEANUP_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The arguments of `zen-fabric drill`.
@@ -149,9 +154,9 @@ enum Output {
 impl Disturbance {
     const fn as_str(self) -> &'static str {
         match self {
-            Self::Leader => Kind::Leader.as_str(),
-            Self::Core => Kind::Core.as_str(),
-            Self::Gateway => Kind::Gateway.as_str(),
+            Self::Leader => "leader",
+            Self::Core => "core",
+            Self::Gateway => "gateway",
             Self::Region => "region",
         }
     }
@@ -160,13 +165,13 @@ impl Disturbance {
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error(
-        "{pod} is the only {what}: until it is back, {then}. --accept-outage holds the drill nevertheless"
+        "{0} is the only gateway: until it is back, senders are refused. --accept-outage holds the drill nevertheless"
     )]
-    Alone {
-        pod: String,
-        what: &'static str,
-        then: &'static str,
-    },
+    OnlyGateway(String),
+    #[error(
+        "{0} is the only core: until it is back, events wait. --accept-outage holds the drill nevertheless"
+    )]
+    OnlyCore(String),
     #[error("--regions and --other-kubeconfig belong to --kind region, and not to --kind {0}")]
     NoRegion(&'static str),
     #[error("stopped by a signal")]
@@ -175,35 +180,28 @@ enum Error {
     Removed,
     #[error("--url: `{0}` is no address such as https://hooks.example.com")]
     Url(String),
-    #[error("write the report to {}", path.display())]
-    Report {
-        path: PathBuf,
-        #[source]
-        source: std::io::Error,
-    },
+    #[error("write the report to {}", .0.display())]
+    Report(PathBuf, #[source] std::io::Error),
 }
 
 fn parse_calm(text: &str) -> Result<Duration, String> {
-    duration_between(text, Duration::from_secs(1), Duration::from_mins(10))
+    duration_up_to(text, Duration::from_mins(10))
 }
 
 fn parse_timeout(text: &str) -> Result<Duration, String> {
-    duration_between(text, Duration::from_secs(1), Duration::from_mins(30))
+    duration_up_to(text, Duration::from_mins(30))
 }
 
-/// Reads a duration from the command line, which must be from `min` to `max`. A drill is limited, because its
-/// events are kept in memory.
-fn duration_between(text: &str, min: Duration, max: Duration) -> Result<Duration, String> {
-    let parsed = duration(text)?;
-    if (min..=max).contains(&parsed) {
-        Ok(parsed)
-    } else {
-        Err(format!("want {min:?} to {max:?}"))
+/// Reads a duration from 1 s to `max`. A drill is limited, because its events are kept in memory.
+fn duration_up_to(text: &str, max: Duration) -> Result<Duration, String> {
+    let (parsed, min) = (duration(text)?, Duration::from_secs(1));
+    if !(min..=max).contains(&parsed) {
+        return Err(format!("want {min:?} to {max:?}"));
     }
+    Ok(parsed)
 }
 
-/// Runs a drill, which disturbs the fleet and measures how it recovers. Exit code 1 says that the fleet has failed;
-/// anything that keeps the drill from a verdict gives exit code 2.
+/// Runs a drill. Exit code 1 says that the fleet has failed; 2, that something kept the drill from a verdict.
 pub async fn run(
     args: &Args,
     environment: &Environment,
@@ -219,7 +217,11 @@ async fn drill(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let http = Http::without_pooling(args.ca.as_deref())?;
-    print::prepare(args)?;
+    // A drill whose report can't be written would have to be repeated.
+    if let Some(dir) = &args.report {
+        write_file(dir, ".drill", "")?;
+        drop(fs::remove_file(dir.join(".drill")));
+    }
     if args.kind != Disturbance::Region
         && (args.regions.is_some() || args.other_kubeconfig.is_some())
     {
@@ -228,96 +230,130 @@ async fn drill(
     let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
     let fleet_client =
         FleetClient::connect(args.kubeconfig.as_deref(), namespace, name, environment).await?;
-    let names = &fleet_client.names;
-    let drill = Drill {
-        args,
-        run_id: format!("drill-{}", Uuid::new_v4().simple()),
-        secret: SecretString::from(Uuid::new_v4().to_string()),
-        events_namespace: args.events_namespace.as_deref().unwrap_or(&names.namespace),
-        fleet: format!("{}/{}", names.namespace, names.release),
-    };
-    let pods = Pods {
-        client: &fleet_client.client,
-        namespace: &names.namespace,
-        fleet_client: &fleet_client,
-    };
-    let problems = pods.health_problems(streams).await?;
+    let fleet = &fleet_client;
+    let problems = Pods { fleet }.health_problems(streams).await?;
     if !problems.is_empty() {
         return Err(pods::Error::Unhealthy(problems).into());
     }
+    let drill = Drill {
+        args,
+        fleet_client,
+        http,
+        run_id: format!("drill-{}", Uuid::new_v4().simple()),
+        secret: SecretString::from(Uuid::new_v4().to_string()),
+        started_at: SystemClock.now().0.div_euclid(1_000),
+    };
     let outcome = match args.kind {
-        Disturbance::Leader => eviction::run(&drill, &pods, Kind::Leader, http, streams).await,
-        Disturbance::Core => eviction::run(&drill, &pods, Kind::Core, http, streams).await,
-        Disturbance::Gateway => eviction::run(&drill, &pods, Kind::Gateway, http, streams).await,
-        Disturbance::Region => region::run(&drill, &fleet_client, http, streams).await,
+        Disturbance::Leader => eviction::run(&drill, Kind::Leader, streams).await,
+        Disturbance::Core => eviction::run(&drill, Kind::Core, streams).await,
+        Disturbance::Gateway => eviction::run(&drill, Kind::Gateway, streams).await,
+        Disturbance::Region => region::run(&drill, streams).await,
     };
     let Some(report) = outcome? else {
         return Ok(Exit::Success);
     };
-    print::report(args, &report, streams)?;
+    print_report(args, &report, streams)?;
     Ok(Exit::of(report.passed))
 }
 
-/// Prints the drill's progress on standard error: standard output is the report's.
-fn progress(streams: &mut Streams<'_>, text: &str) -> Result<(), Failure> {
-    writeln!(streams.err, "{text}")?;
+/// Prints the report, and with `--report` also writes it into that folder.
+fn print_report(args: &Args, report: &Report, streams: &mut Streams<'_>) -> Result<(), Failure> {
+    let json = serde_json::to_string_pretty(report)?;
+    match args.output {
+        Output::Json => writeln!(streams.out, "{json}")?,
+        Output::Markdown => write!(streams.out, "{report}")?,
+    }
+    if let Some(dir) = &args.report {
+        let name = format!("drill-{}", report.at.replace(':', ""));
+        write_file(dir, &format!("{name}.json"), &json)?;
+        write_file(dir, &format!("{name}.md"), &report.to_string())?;
+        writeln!(streams.err, "the report is {}.md", dir.join(name).display())?;
+    }
     Ok(())
+}
+
+fn write_file(dir: &Path, name: &str, text: &str) -> Result<(), Error> {
+    let path = dir.join(name);
+    let written = fs::create_dir_all(dir).and_then(|()| fs::write(&path, text));
+    written.map_err(|source| Error::Report(path, source))
 }
 
 /// Parts that each drill uses, whether it evicts a Pod or drains a region.
 struct Drill<'a> {
     args: &'a Args,
+    fleet_client: FleetClient,
+    http: Http,
     run_id: String,
     secret: SecretString,
-    /// Namespace of the drill's Ingestor.
-    events_namespace: &'a str,
-    /// Namespace and name of the fleet, as `namespace/name`.
-    fleet: String,
+    /// In Unix seconds.
+    started_at: i64,
 }
 
 impl Drill<'_> {
-    /// Creates the handle for the objects that the drill's test events need in a cluster: an Ingestor, a Secret and
-    /// Observations. `regions` are the regions that may store these events.
-    fn fixture(&self, client: Client, regions: &[&str]) -> Fixture {
-        let regions = regions.iter().map(|&region| region.to_owned()).collect();
-        Fixture::new(
-            client,
-            self.events_namespace,
-            &self.run_id,
-            self.secret.clone(),
-            regions,
-        )
+    /// Returns the handle for the drill's objects in a cluster. `regions` may store its events.
+    fn fixture(&self, client: &Client, regions: &[&str]) -> Fixture {
+        let namespace = self.args.events_namespace.as_deref();
+        let namespace = namespace.unwrap_or_else(|| self.fleet_client.namespace());
+        Fixture {
+            client: client.clone(),
+            namespace: namespace.to_owned(),
+            run_id: self.run_id.clone(),
+            secret: self.secret.clone(),
+            regions: regions.iter().map(|&region| region.to_owned()).collect(),
+        }
     }
 
-    /// Returns the URL to which the drill sends events, and prints it.
-    fn announce_endpoint(&self, endpoint: &str, streams: &mut Streams<'_>) -> Result<Uri, Failure> {
-        let (url, rate) = (
-            endpoint_url(self.args.url.as_ref(), endpoint)?,
-            self.args.rate,
-        );
-        progress(streams, &format!("sending {rate} events a second to {url}"))?;
-        Ok(url)
-    }
-
-    fn report(
+    /// Begins to send events to the Ingestor's `endpoint`, and returns when the fleet accepts them all.
+    async fn start_traffic(
         &self,
+        endpoint: &str,
+        fixtures: &[Fixture],
+        streams: &mut Streams<'_>,
+    ) -> Result<Traffic, Failure> {
+        let uri = endpoint_url(self.args.url.as_ref(), endpoint)?;
+        let rate = self.args.rate;
+        writeln!(streams.err, "sending {rate} events a second to {uri}")?;
+        let template = Template {
+            method: Method::POST,
+            uri,
+            content_type: HeaderValue::from_static("application/json"),
+            headers: Vec::new(),
+            event: Some(HeaderValue::from_static("drill")),
+            wait: None,
+            scheme: Scheme::github(self.secret.clone()),
+            body: r#"{"drill":true}"#.into(),
+        };
+        let traffic = Traffic::new(self.http.clone(), template, &self.run_id);
+        traffic.warm_up(fixtures, rate).await?;
+        Ok(traffic)
+    }
+
+    /// Stops the traffic, waits for its last Observations, and judges it. `findings` say how the fleet has recovered
+    /// from the disturbance, which `what` describes.
+    async fn conclude(
+        &self,
+        traffic: &Traffic,
+        fixtures: &[Fixture],
+        timeline: &Timeline,
+        findings: Vec<Finding>,
         what: String,
-        endpoint: &Uri,
-        at: i64,
-        after: Option<Duration>,
-        verdict: Verdict,
     ) -> Result<Report, Failure> {
+        let (args, names, limits) = (self.args, &self.fleet_client.names, self.limits());
+        let max_wait = limits.max_wait.unwrap_or(args.timeout);
+        traffic.finish(fixtures, max_wait).await?;
+        let mut verdict = judge(&traffic.ledger(), timeline, &limits);
+        verdict.checks.extend(findings);
         Ok(Report {
             version: report::VERSION,
             passed: verdict.passed(),
-            kind: self.args.kind.as_str().to_owned(),
+            kind: args.kind.as_str().to_owned(),
             what,
-            fleet: self.fleet.clone(),
-            endpoint: endpoint.to_string(),
-            per_second: self.args.rate,
-            at: jiff::Timestamp::from_second(at.div_euclid(1_000))?.to_string(),
+            fleet: format!("{}/{}", names.namespace, names.release),
+            endpoint: traffic.url(),
+            per_second: args.rate,
+            at: jiff::Timestamp::from_second(self.started_at)?.to_string(),
             build: env!("CARGO_PKG_VERSION").to_owned(),
-            whole_after: after.map(millis),
+            whole_after: timeline.recovery_time().map(millis),
             verdict,
         })
     }
@@ -326,33 +362,16 @@ impl Drill<'_> {
         let args = self.args;
         // Where an outage was accepted, only what was asked for is a limit.
         let is_strict = !args.accept_outage;
+        let default = |seconds| is_strict.then_some(Duration::from_secs(seconds));
         Limits {
             max_refused: args.max_refused.or_else(|| is_strict.then_some(0)),
-            max_gap: args
-                .max_gap
-                .or_else(|| is_strict.then_some(Duration::from_secs(5))),
-            max_wait: args
-                .max_wait
-                .or_else(|| is_strict.then_some(Duration::from_secs(30))),
-        }
-    }
-
-    fn request_template(&self, endpoint: &Uri) -> Template {
-        Template {
-            method: Method::POST,
-            uri: endpoint.clone(),
-            content_type: HeaderValue::from_static("application/json"),
-            headers: Vec::new(),
-            event: Some(HeaderValue::from_static("drill")),
-            wait: None,
-            scheme: Scheme::github(self.secret.clone()),
-            body: r#"{"drill":true}"#.into(),
+            max_gap: args.max_gap.or_else(|| default(5)),
+            max_wait: args.max_wait.or_else(|| default(30)),
         }
     }
 }
 
-/// Returns the URL to which the drill sends its test events: `endpoint`, which is the one in the Ingestor's status.
-/// If the user gives the gateways' public URL (`public_url`), it replaces the part before the path.
+/// Returns `endpoint`, the URL in the Ingestor's status, with `public_url` in place of the part before its path.
 fn endpoint_url(public_url: Option<&Uri>, endpoint: &str) -> Result<Uri, Failure> {
     let endpoint: Uri = endpoint.parse()?;
     let Some(public_url) = public_url else {
@@ -366,26 +385,24 @@ fn endpoint_url(public_url: Option<&Uri>, endpoint: &str) -> Result<Uri, Failure
     Ok(format!("{}{}", base.trim_end_matches('/'), endpoint.path()).parse()?)
 }
 
-/// Removes the objects that the drill has created for its test events, also after an error or a signal. If some
-/// can't be removed, the user is told, but the drill doesn't fail for that.
+/// Removes the drill's objects. If that fails or a signal interrupts it, the user is told, but the drill doesn't fail.
 async fn clean_up(
     fixture: &Fixture,
     signals: &mut Signals,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
+    let warning = "the drill couldn't remove all of its objects; the next drill removes them";
     let removed = tokio::select! {
-        removed = tokio::time::timeout(CLEANUP_TIMEOUT, fixture.remove()) => removed,
-        _ = signals.next() => return progress(streams, CLEANUP_FAILED),
+        removed = tokio::time::timeout(CLEANUP_TIMEOUT, fixture.remove()) => removed.ok(),
+        _ = signals.next() => None,
     };
     match removed {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(failure)) => progress(streams, &format!("{CLEANUP_FAILED}: {failure}")),
-        Err(_elapsed) => progress(streams, CLEANUP_FAILED),
+        Some(Ok(())) => {}
+        Some(Err(failure)) => writeln!(streams.err, "{warning}: {failure}")?,
+        None => writeln!(streams.err, "{warning}")?,
     }
+    Ok(())
 }
-
-const CLEANUP_FAILED: &str =
-    "the drill couldn't remove all of its objects; the next drill removes them";
 
 #[cfg(test)]
 mod tests {
@@ -393,20 +410,13 @@ mod tests {
 
     #[test]
     fn url_flag_replaces_base_of_endpoint() {
-        let endpoint = "https://hooks.example.com/hooks/zen-system/zen-fabric-drill";
-        let to = |public_url: &str| {
-            let public_url = (!public_url.is_empty()).then(|| public_url.parse().unwrap());
-            endpoint_url(public_url.as_ref(), endpoint).map(|url| url.to_string())
-        };
-        assert_eq!(to("").unwrap(), endpoint);
-        assert_eq!(
-            to("http://127.0.0.1:8080/").unwrap(),
-            "http://127.0.0.1:8080/hooks/zen-system/zen-fabric-drill"
-        );
-        assert_eq!(
-            to("https://proxy.example.com/zen").unwrap(),
-            "https://proxy.example.com/zen/hooks/zen-system/zen-fabric-drill"
-        );
+        let path = "/hooks/zen-system/zen-fabric-drill";
+        let endpoint = format!("https://hooks.example.com{path}");
+        assert_eq!(endpoint_url(None, &endpoint).unwrap(), *endpoint);
+        let to = |public_url: &str| endpoint_url(Some(&public_url.parse().unwrap()), &endpoint);
+        for base in ["http://127.0.0.1:8080", "https://proxy.example.com/zen"] {
+            assert_eq!(to(base).unwrap().to_string(), format!("{base}{path}"));
+        }
         for wrong in ["/hooks", "ftp://a", "http://a/?b=c"] {
             assert!(to(wrong).is_err(), "{wrong}");
         }

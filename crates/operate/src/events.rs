@@ -7,7 +7,7 @@ use super::{
     replicas,
 };
 use command::{Environment, Exit, Failure, Streams, output};
-use ops::admin::wire::{Detail, LetterName, Page, Summary};
+use ops::admin::wire::{LetterName, Page, Summary};
 
 /// The arguments of `zen-fabric events`.
 #[derive(clap::Args, Debug)]
@@ -62,7 +62,10 @@ pub async fn run(
     let client = Client::new(&data_dir, args.admin_url.as_deref())?;
     match &args.command {
         Command::List { limit, json } => list(&client, *limit, *json, streams).await,
-        Command::Show { id } => show(&client, *id, streams).await,
+        Command::Show { id } => {
+            streams.print_json(&client.show(&id.to_string()).await?)?;
+            Ok(Exit::Success)
+        }
         Command::Replay { all: true, .. } => replay_all(&client, streams).await,
         Command::Replay { ids, force, .. } => {
             let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
@@ -116,20 +119,12 @@ fn table(letters: &[Summary]) -> String {
     output::table_with(&rows, [24, 24, 18, 8, 32, 0], " ")
 }
 
-/// Replaces control characters by spaces, so that a dead letter's message stays in one row of the printed table: it
-/// may hold what a sender wrote.
+/// Replaces control characters by spaces: a dead letter's message may hold what a sender wrote.
 fn one_line(text: &str) -> String {
-    text.chars()
-        .map(|c| if c.is_control() { ' ' } else { c })
-        .collect()
+    text.replace(char::is_control, " ")
 }
 
-async fn show(client: &Client, id: LetterName, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
-    let detail: Detail = client.show(&id.to_string()).await?;
-    streams.print_json(&detail)?;
-    Ok(Exit::Success)
-}
-
+/// Replays these dead letters, and fails if any is refused.
 async fn replay(
     client: &Client,
     ids: &[String],
@@ -164,11 +159,8 @@ async fn replay_all(client: &Client, streams: &mut Streams<'_>) -> Result<Exit, 
     let mut after: Option<String> = None;
     loop {
         let Page { items, next } = client.list(after.as_deref(), REPLAY_PAGE).await?;
-        let ids: Vec<String> = items
-            .into_iter()
-            .filter(|letter| !letter.replayed)
-            .map(|letter| letter.id)
-            .collect();
+        let pending = items.into_iter().filter(|letter| !letter.replayed);
+        let ids: Vec<String> = pending.map(|letter| letter.id).collect();
         if replay(client, &ids, false, streams).await? != Exit::Success {
             exit = Exit::Failure;
         }

@@ -26,7 +26,6 @@ use coordination::{
     names::Holder,
     outlook::{builds, outlook},
     port::{Object, Record},
-    preview::{self, Diff},
     records::{MemberRecord, ShardMapSpec},
     text::{self, Malformed},
 };
@@ -41,36 +40,23 @@ pub(crate) enum Error {
     #[error("{0:?} is no name of a Kubernetes object")]
     Name(String),
     #[error(
-        "there is no ShardMap {namespace}/{name}: the fabric has not started there, or has another name or namespace (--fleet, --namespace); or its kinds are not installed (zen-fabric crd)"
+        "there is no ShardMap {0}: the fabric has not started there, or has another name or namespace (--fleet, --namespace); or its kinds are not installed (zen-fabric crd)"
     )]
-    NoMap {
-        namespace: String,
-        name: String,
-        #[source]
-        source: Box<Failure>,
-    },
+    NoMap(String, #[source] Box<Failure>),
     #[error("read from the cluster")]
     Call(#[source] Box<Failure>),
-    #[error("read {}", path.display())]
-    File {
-        path: PathBuf,
-        #[source]
-        source: io::Error,
-    },
-    #[error("{} is no ShardMap as kubectl writes it", path.display())]
-    NotAMap {
-        path: PathBuf,
-        #[source]
-        source: Box<dyn std::error::Error + Send + Sync>,
-    },
+    #[error("read {}", .0.display())]
+    File(PathBuf, #[source] io::Error),
+    #[error("{} is no ShardMap as kubectl writes it", .0.display())]
+    NotAMap(PathBuf, #[source] Box<dyn std::error::Error + Send + Sync>),
     #[error("the ShardMap can't be read; the leader makes it again when it is deleted")]
     Malformed(#[from] Malformed),
     #[error(
         "{0:?} is neither NAMESPACE/NAME of an Ingestor, nor its UID, nor a bucket from 0 to 1023"
     )]
     NotAKey(String),
-    #[error("{key} is looked up in a cluster, and a file has none: give the Ingestor's UID")]
-    KeyNeedsCluster { key: String },
+    #[error("{0} is looked up in a cluster, and a file has none: give the Ingestor's UID")]
+    KeyNeedsCluster(String),
 }
 
 impl From<Failure> for Error {
@@ -82,7 +68,6 @@ impl From<Failure> for Error {
 /// A fleet's `ShardMap`, and what else is known of the fleet.
 #[derive(Debug)]
 pub(crate) struct Fleet {
-    /// The ShardMap as it is stored.
     pub(crate) map: ShardMapSpec,
     /// Contents of the replicas' Leases; empty where they are unknown.
     pub(crate) leases: Vec<MemberRecord>,
@@ -90,39 +75,21 @@ pub(crate) struct Fleet {
     pub(super) loads: Option<BTreeMap<Bucket, u32>>,
 }
 
-/// Comparison of two assignments of buckets to replicas. `has_loads` is true if the number of Ingestors in each
-/// bucket is known.
-#[derive(Debug)]
-pub(super) struct WeighedDiff {
-    pub(super) diff: Diff,
-    pub(super) has_loads: bool,
-}
-
 impl Fleet {
+    /// Returns the input from which the leader would assign the buckets.
     pub(super) fn wanted(&self) -> Wanted {
         let loads = self.loads.clone().unwrap_or_default();
         explain::wanted(&self.outlook(), loads, &builds(&self.leases))
     }
 
-    /// Returns the present ShardMap with a newer list of replicas, as the leader will soon write it: with the
-    /// replicas that have just started, and with the present state of each.
+    /// Returns the ShardMap as the leader will soon write it: with replicas that have just started, and new states.
     pub(super) fn outlook(&self) -> ShardMapSpec {
         outlook(&self.map, &self.leases)
     }
 
-    pub(super) fn diff_owners(
-        &self,
-        before: &BTreeMap<Bucket, Holder>,
-        after: &BTreeMap<Bucket, Holder>,
-    ) -> WeighedDiff {
-        let none = BTreeMap::new();
-        let loads = self.loads.as_ref().unwrap_or(&none);
-        self.weigh(preview::diff(before, after, loads))
-    }
-
-    pub(super) const fn weigh(&self, diff: Diff) -> WeighedDiff {
-        let has_loads = self.loads.is_some();
-        WeighedDiff { diff, has_loads }
+    /// Returns a number of Ingestors, or `None` if the loads are unknown, so that the number means nothing.
+    pub(super) fn known_load(&self, load: u64) -> Option<u64> {
+        self.loads.is_some().then_some(load)
     }
 
     /// Returns the current owner of each bucket.
@@ -134,8 +101,7 @@ impl Fleet {
     }
 }
 
-/// The bucket that `ring explain` explains. The user has named it by its number, or by an Ingestor whose events
-/// belong to it.
+/// The bucket that `ring explain` explains, and the key by which the user has named it.
 #[derive(Debug)]
 pub(super) struct BucketLookup {
     pub(super) key: String,
@@ -150,8 +116,8 @@ pub(crate) struct FleetClient {
 }
 
 impl FleetClient {
-    /// Connects to the cluster. The namespace and the name of the fleet each come from the command-line flag, else
-    /// from the environment variable, else from the defaults.
+    /// Connects to the cluster. Namespace and name of the fleet come from flags, else from variables, else from
+    /// defaults.
     pub(crate) async fn connect(
         kubeconfig: Option<&Path>,
         namespace: Option<&str>,
@@ -161,10 +127,8 @@ impl FleetClient {
         let client = connection::connect(kubeconfig, environment).await?;
         let fleet = Config::default().fleet;
         let setting = |flag: Option<&str>, variable, default: &str| {
-            validated_name(
-                flag.or_else(|| non_empty_variable(environment, variable))
-                    .unwrap_or(default),
-            )
+            let name = flag.or_else(|| non_empty_variable(environment, variable));
+            validated_name(name.unwrap_or(default))
         };
         let names = FleetNames {
             namespace: setting(namespace, "ZEN_FABRIC_NAMESPACE", &fleet.namespace)?.into(),
@@ -174,24 +138,22 @@ impl FleetClient {
         Ok(Self { client, names })
     }
 
+    pub(crate) fn namespace(&self) -> &str {
+        &self.names.namespace
+    }
+
     /// Reads the ShardMap, and if they may be read also the cores' Leases and the Ingestors.
     pub(crate) async fn read(&self, streams: &mut Streams<'_>) -> Result<Fleet, Error> {
         let Self { client, names } = self;
         let (namespace, name) = (&*names.namespace, &*names.release);
         let uri = format!("{}/{name}", ShardMap::url_path(&(), Some(namespace)));
         let object = format!("shardmap {namespace}/{name}");
-        let shard_map = get(client, object, uri).await.map_err(|source| {
-            if source.cause.code() == Some(404) {
-                let (namespace, name) = (namespace.to_owned(), name.to_owned());
-                Error::NoMap {
-                    namespace,
-                    name,
-                    source: Box::new(source),
-                }
-            } else {
-                Error::from(source)
+        let shard_map = match get(client, object, uri).await {
+            Err(failure) if failure.cause.code() == Some(404) => {
+                return Err(Error::NoMap(format!("{namespace}/{name}"), failure.into()));
             }
-        })?;
+            shard_map => shard_map?,
+        };
         let map = text::read(shard_map.get("spec").unwrap_or(&Value::Null))?;
         // Both are optional: without Leases the replicas' builds are unknown, and without Ingestors
         // how much work each bucket is.
@@ -200,7 +162,12 @@ impl FleetClient {
         };
         let leases = member_leases(client, names).await;
         let leases = leases.inspect_err(|failure| note("the cores' Leases", failure));
-        let uids = ingestor_uids(client).await;
+        let uid = |object: &Value| {
+            Some(IngestorUid(
+                object.pointer("/metadata/uid")?.as_str()?.into(),
+            ))
+        };
+        let uids = list_ingestors(client, uid).await;
         let uids = uids.inspect_err(|failure| note("Ingestors", failure));
         Ok(Fleet {
             map,
@@ -234,23 +201,16 @@ impl FleetClient {
             let collection = fence::collection(kind);
             // An API server that doesn't know the kind answers 404 to the list as well.
             list(client, kind, &collection, |_| Some(())).await.ok()?;
-            match get(
-                client,
-                format!("{kind} {name}"),
-                format!("{collection}/{name}"),
-            )
-            .await
-            {
-                Ok(_) => {}
-                Err(failure) => return (failure.cause.code() == Some(404)).then_some(false),
+            let (object, uri) = (format!("{kind} {name}"), format!("{collection}/{name}"));
+            if get_optional(client, object, uri).await.ok()?.is_none() {
+                return Some(false);
             }
         }
         Some(true)
     }
 }
 
-/// Returns the bucket that `key` means: that of an Ingestor, given by `NAMESPACE/NAME` or UID, or the one with
-/// this number.
+/// Returns the bucket that `key` means: its number, or `NAMESPACE/NAME` or UID of an Ingestor.
 pub(super) async fn find_bucket(
     key: &str,
     cluster: Option<&FleetClient>,
@@ -281,39 +241,28 @@ async fn ingestor_uid(
     namespace: &str,
     ingestor: &str,
 ) -> Result<String, Error> {
-    let Some(FleetClient { client, .. }) = cluster else {
-        return Err(Error::KeyNeedsCluster {
-            key: key.to_owned(),
-        });
-    };
+    let fleet = cluster.ok_or_else(|| Error::KeyNeedsCluster(key.to_owned()))?;
     let (namespace, ingestor) = (validated_name(namespace)?, validated_name(ingestor)?);
     let uri = format!("{}/{ingestor}", Ingestor::url_path(&(), Some(&namespace)));
-    let object = get(client, format!("ingestor {key}"), uri).await?;
-    Ok(uid_of(&object).unwrap_or_default().to_owned())
+    let object = get(&fleet.client, format!("ingestor {key}"), uri).await?;
+    Ok(text_at(&object, "/metadata/uid").to_owned())
 }
 
 /// Reads a ShardMap from a file, or from standard input for `-`.
 pub(super) fn read_file(path: &Path, streams: &mut Streams<'_>) -> Result<Fleet, Error> {
-    let unreadable = |source| Error::File {
-        path: path.to_owned(),
-        source,
-    };
-    let not_a_map = |source| Error::NotAMap {
-        path: path.to_owned(),
-        source,
-    };
+    let not_a_map = |why: String| Error::NotAMap(path.to_owned(), why.into());
     let mut text = String::new();
     // A longer text can't be a map.
     let max_bytes = u64::try_from(2 * text::MOST_BYTES).unwrap_or(u64::MAX);
-    let read = if path == Path::new("-") {
+    let result = if path == Path::new("-") {
         streams.input.take(max_bytes).read_to_string(&mut text)
     } else {
         fs::File::open(path).and_then(|file| file.take(max_bytes).read_to_string(&mut text))
     };
-    read.map_err(unreadable)?;
+    result.map_err(|source| Error::File(path.to_owned(), source))?;
     let object: Value =
-        serde_saphyr::from_str(&text).map_err(|error| not_a_map(Box::from(error.to_string())))?;
-    if object.get("kind").and_then(Value::as_str) != Some("ShardMap") {
+        serde_saphyr::from_str(&text).map_err(|error| not_a_map(error.to_string()))?;
+    if text_at(&object, "/kind") != "ShardMap" {
         return Err(not_a_map("it has no `kind: ShardMap`".into()));
     }
     let map = text::read(object.get("spec").unwrap_or(&Value::Null))?;
@@ -334,11 +283,13 @@ fn validated_name(text: &str) -> Result<String, Error> {
     }
 }
 
-/// Returns the UIDs of all Ingestors.
-async fn ingestor_uids(client: &Client) -> Result<Vec<IngestorUid>, Failure> {
+/// Lists the Ingestors of all namespaces, and returns what `parse` finds in them.
+pub(crate) async fn list_ingestors<T>(
+    client: &Client,
+    parse: impl Fn(&Value) -> Option<T>,
+) -> Result<Vec<T>, Failure> {
     let path = Ingestor::url_path(&(), None);
-    let uid = |object: &Value| Some(IngestorUid(uid_of(object)?.into()));
-    list(client, "ingestors of all namespaces", &path, uid).await
+    list(client, "ingestors of all namespaces", &path, parse).await
 }
 
 /// Returns the contents of a fleet's member Leases. A Lease that can't be read is left out: its own Pod repairs it.
@@ -355,6 +306,31 @@ async fn member_leases(client: &Client, names: &FleetNames) -> Result<Vec<Member
     list(client, &object, &path, parse_member).await
 }
 
-fn uid_of(object: &Value) -> Option<&str> {
-    object.pointer("/metadata/uid").and_then(Value::as_str)
+#[cfg(test)]
+impl FleetClient {
+    /// Creates a client of the fleet `zen/f` on a simulated API server, which answers with a status code and a body.
+    pub(crate) fn simulated<F>(answer: impl Fn(&http::Method, &str) -> F + Send + 'static) -> Self
+    where
+        F: Future<Output = io::Result<(u16, String)>> + Send + 'static,
+    {
+        let service = tower::service_fn(move |request: http::Request<kube::client::Body>| {
+            let answer = answer(request.method(), request.uri().path());
+            async move {
+                let (code, body) = answer.await?;
+                let response = http::Response::builder().status(code);
+                io::Result::Ok(
+                    response
+                        .body(kube::client::Body::from(body.into_bytes()))
+                        .unwrap(),
+                )
+            }
+        });
+        let names = FleetNames {
+            namespace: "zen".into(),
+            release: "f".into(),
+            owned: false,
+        };
+        let client = Client::new(service, "default");
+        Self { client, names }
+    }
 }

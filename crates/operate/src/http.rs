@@ -35,14 +35,12 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Reason why an HTTP request got no complete answer.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The connection to the server, or the request on it, failed.
     #[error("send the request to {uri}")]
     Request {
         uri: Uri,
         #[source]
         source: Box<hyper_util::client::legacy::Error>,
     },
-    /// The server's answer broke off before its end.
     #[error("read the answer of {uri}")]
     Answer {
         uri: Uri,
@@ -50,15 +48,9 @@ pub enum Error {
         source: Box<dyn std::error::Error + Send + Sync>,
     },
     #[error("the answer of {uri} has more than {ANSWER_LIMIT} bytes")]
-    TooLong {
-        /// The URI of the request.
-        uri: Uri,
-    },
+    TooLong { uri: Uri },
     #[error("{uri} did not answer within {TIMEOUT:?}")]
-    Timeout {
-        /// The URI of the request.
-        uri: Uri,
-    },
+    Timeout { uri: Uri },
 }
 
 /// Error: the CA certificates that the client should trust could not be read.
@@ -71,14 +63,10 @@ pub enum TrustError {
         source: io::Error,
     },
     #[error("{} has no certificate", path.display())]
-    Empty {
-        /// File that should have the CA certificates.
-        path: PathBuf,
-    },
+    Empty { path: PathBuf },
     #[error("the secret of mtls must be a certificate and its private key, both in PEM")]
     Identity,
-    /// The TLS library rustls refused the CA certificates of this machine, or a certificate that the user gave in a
-    /// file.
+    /// rustls refused the CA certificates of this machine, or a certificate that the user gave.
     #[error("trust the certificates")]
     Tls(#[from] rustls::Error),
 }
@@ -98,8 +86,7 @@ impl Client {
         Self::build_pool(0, None, ca_file)
     }
 
-    /// Creates a client that authenticates with a certificate of its own (mTLS); the PEM text has the certificate
-    /// with its private key.
+    /// Creates a client that authenticates with a certificate (mTLS); the PEM text has it and its private key.
     pub(crate) fn with_identity(
         identity: Option<&SecretString>,
         ca_file: Option<&Path>,
@@ -140,12 +127,9 @@ impl Client {
             .https_or_http()
             .enable_all_versions()
             .wrap_connector(http);
-        Ok(Self(
-            Pool::builder(TokioExecutor::new())
-                .pool_timer(TokioTimer::new())
-                .pool_max_idle_per_host(max_idle)
-                .build(connector),
-        ))
+        let mut pool = Pool::builder(TokioExecutor::new());
+        pool.pool_timer(TokioTimer::new());
+        Ok(Self(pool.pool_max_idle_per_host(max_idle).build(connector)))
     }
 
     /// Sends an HTTP request and reads the whole answer.
@@ -154,21 +138,17 @@ impl Client {
         request: Request<Full<Bytes>>,
     ) -> Result<Response<Bytes>, Error> {
         let uri = request.uri().clone();
-        tokio::time::timeout(TIMEOUT, self.exchange(request))
-            .await
-            .unwrap_or_else(|_elapsed| Err(Error::Timeout { uri }))
+        let answer = tokio::time::timeout(TIMEOUT, self.exchange(request)).await;
+        answer.map_err(|_elapsed| Error::Timeout { uri })?
     }
 
     async fn exchange(&self, request: Request<Full<Bytes>>) -> Result<Response<Bytes>, Error> {
         let uri = request.uri().clone();
-        let answer = self
-            .0
-            .request(request)
-            .await
-            .map_err(|source| Error::Request {
-                uri: uri.clone(),
-                source: Box::new(source),
-            })?;
+        let answer = self.0.request(request).await;
+        let answer = answer.map_err(|source| Error::Request {
+            uri: uri.clone(),
+            source: Box::new(source),
+        })?;
         let (head, body) = answer.into_parts();
         match Limited::new(body, ANSWER_LIMIT).collect().await {
             Ok(body) => Ok(Response::from_parts(head, body.to_bytes())),
@@ -178,23 +158,25 @@ impl Client {
     }
 }
 
+/// Returns the beginning of an answer's body, for an error message.
+pub(crate) fn excerpt(body: &[u8]) -> String {
+    let text = String::from_utf8_lossy(body);
+    text.trim().chars().take(500).collect()
+}
+
 fn read_roots(path: &Path) -> Result<RootCertStore, TrustError> {
-    let pem = fs::read(path).map_err(|source| TrustError::File {
+    let unreadable = |source| TrustError::File {
         path: path.to_owned(),
         source,
-    })?;
+    };
+    let pem = fs::read(path).map_err(unreadable)?;
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(&pem) {
-        let certificate = certificate.map_err(|source| TrustError::File {
-            path: path.to_owned(),
-            source: io::Error::other(source),
-        })?;
-        roots.add(certificate)?;
+        roots.add(certificate.map_err(|error| unreadable(io::Error::other(error)))?)?;
     }
     if roots.is_empty() {
-        return Err(TrustError::Empty {
-            path: path.to_owned(),
-        });
+        let path = path.to_owned();
+        return Err(TrustError::Empty { path });
     }
     Ok(roots)
 }

@@ -22,3 +22,4 @@ pub mod replicas;
 pub mod ring;
 pub mod send;
 pub mod status;
+mod terminal;

@@ -25,10 +25,7 @@ pub fn run(
     let (token, url) = Token::read_file(&data_dir, PAGE_FILE)?;
     // The page answers loopback alone, which `kubectl port-forward` leads to, whatever address the gateway binds.
     let port = url.rsplit(':').next().unwrap_or_default();
-    writeln!(
-        streams.out,
-        "{}",
-        token.link(&format!("http://127.0.0.1:{port}"))
-    )?;
+    let link = token.link(&format!("http://127.0.0.1:{port}"));
+    writeln!(streams.out, "{link}")?;
     Ok(Exit::Success)
 }

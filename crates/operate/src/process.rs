@@ -15,8 +15,7 @@ use ops::admin::{
     wire::{Detail, Page, Problem, Replay, Replayed, Tallies},
 };
 
-/// Reason why a running `zen-fabric` process didn't do what a command asked of it: it can't be reached, or it
-/// refused.
+/// Reason why a running process didn't do what a command asked: it can't be reached, or it refused.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("find the running process by its data directory; name it with --data-dir")]
@@ -61,17 +60,20 @@ impl Client {
         self.request(Method::GET, "/tallies", None).await
     }
 
+    /// Lists at most `limit` dead letters, from the one behind `after`.
     pub async fn list(&self, after: Option<&str>, limit: usize) -> Result<Page, Error> {
         let after = after.map(|after| format!("&after={after}"));
         let path = format!("/events?limit={limit}{}", after.unwrap_or_default());
         self.request(Method::GET, &path, None).await
     }
 
+    /// Returns a dead letter with its event.
     pub async fn show(&self, id: &str) -> Result<Detail, Error> {
         self.request(Method::GET, &format!("/events/{id}"), None)
             .await
     }
 
+    /// Has a dead letter processed again; with `force`, also if it was replayed before.
     pub async fn replay(&self, id: &str, force: bool) -> Result<Replayed, Error> {
         let path = format!("/events/{id}/replay");
         self.request(Method::POST, &path, Some(Replay { force }))
@@ -83,8 +85,7 @@ impl Client {
         self.request(Method::GET, "/retire", None).await
     }
 
-    /// Asks a gateway to retire, so that it accepts no more events; with `end`, also to end when its journal is
-    /// empty.
+    /// Asks a gateway to accept no more events; with `end`, also to end when its journal is empty.
     pub async fn retire(&self, end: bool) -> Result<Retirement, Error> {
         let path = format!("/retire?end={end}");
         self.request(Method::POST, &path, None).await
@@ -120,17 +121,10 @@ impl Client {
         {
             return Ok(value);
         }
-        if let Ok(problem) = serde_json::from_slice::<Problem>(&body) {
-            return Err(Error::Refused {
-                status,
-                detail: problem.detail,
-            });
+        if let Ok(Problem { detail, .. }) = serde_json::from_slice(&body) {
+            return Err(Error::Refused { status, detail });
         }
-        let text = String::from_utf8_lossy(&body)
-            .trim()
-            .chars()
-            .take(500)
-            .collect();
+        let text = client::excerpt(&body);
         Err(Error::Unexpected { status, text })
     }
 }

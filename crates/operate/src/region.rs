@@ -8,19 +8,17 @@ mod gateways;
 
 use std::path::PathBuf;
 
-use kube::Client;
 use serde_json::json;
 
 use super::fleet::FleetClient;
 use command::{Environment, Exit, Failure, Streams, cluster};
 use ops::kube::failure::Failure as ApiFailure;
-use region::mark;
 
 /// The arguments of `zen-fabric region`.
 #[derive(clap::Args, Debug)]
 pub struct Args {
     #[command(subcommand)]
-    what: Command,
+    command: Command,
 }
 
 #[derive(clap::Subcommand, Debug)]
@@ -55,65 +53,44 @@ impl FleetFlags {
     }
 }
 
-/// The `ConfigMap` that drains a region for as long as it exists.
-pub(super) struct DrainMarker {
-    client: Client,
-    namespace: String,
-    name: String,
+/// The `ConfigMap` beside a fleet that makes its gateways forward events to other regions for as long as it exists.
+pub(super) struct DrainMarker<'a> {
+    pub(super) fleet: &'a FleetClient,
 }
 
-impl DrainMarker {
-    pub(super) fn for_fleet(FleetClient { client, names }: &FleetClient) -> Self {
-        Self::new(client.clone(), &names.namespace, &names.release)
-    }
-
-    /// Creates the handle for the `ConfigMap` that drains a region: while it exists, the region's gateways hand
-    /// events over to other regions. `namespace` and `fleet` are the namespace and the name of the region's fleet.
-    pub(super) fn new(client: Client, namespace: &str, fleet: &str) -> Self {
-        Self {
-            client,
-            namespace: namespace.to_owned(),
-            name: mark(fleet),
-        }
+impl DrainMarker<'_> {
+    fn name(&self) -> String {
+        region::mark(&self.fleet.names.release)
     }
 
     fn collection_path(&self) -> String {
-        format!("/api/v1/namespaces/{}/configmaps", self.namespace)
+        format!("/api/v1/namespaces/{}/configmaps", self.fleet.namespace())
     }
 
     fn object_name(&self) -> String {
-        format!("configmap {}/{}", self.namespace, self.name)
+        format!("configmap {}/{}", self.fleet.namespace(), self.name())
     }
 
-    /// Drains the region: creates the `ConfigMap` that makes its gateways forward events to other regions.
-    /// Returns false if the region was already drained.
+    /// Drains the region. Returns false if it was already drained.
     pub(super) async fn create(&self) -> Result<bool, ApiFailure> {
         let body = json!({
             "apiVersion": "v1", "kind": "ConfigMap",
-            "metadata": { "name": self.name },
+            "metadata": { "name": self.name() },
             "data": {
                 "about": "While this object is here, the region is drained: its gateways forward events to other regions. `zen-fabric region undrain` removes it.",
             },
         });
-        match cluster::create(
-            &self.client,
-            self.object_name(),
-            self.collection_path(),
-            &body,
-        )
-        .await
-        {
+        let uri = self.collection_path();
+        match cluster::create(&self.fleet.client, self.object_name(), uri, &body).await {
             Ok(_) => Ok(true),
             Err(failure) if failure.cause.code() == Some(409) => Ok(false),
             Err(failure) => Err(failure),
         }
     }
 
-    /// Returns whether the `ConfigMap` exists that makes the region's gateways forward events to other regions.
-    /// Older events may still wait in the region.
     pub(super) async fn exists(&self) -> Result<bool, ApiFailure> {
-        let uri = format!("{}/{}", self.collection_path(), self.name);
-        let marker = cluster::get_optional(&self.client, self.object_name(), uri).await?;
+        let uri = format!("{}/{}", self.collection_path(), self.name());
+        let marker = cluster::get_optional(&self.fleet.client, self.object_name(), uri).await?;
         Ok(marker.is_some())
     }
 
@@ -131,8 +108,8 @@ impl DrainMarker {
 
     /// Deletes the `ConfigMap` that drains the region, if it is there.
     pub(super) async fn remove(&self) -> Result<(), ApiFailure> {
-        let uri = format!("{}/{}", self.collection_path(), self.name);
-        cluster::delete(&self.client, self.object_name(), uri).await
+        let uri = format!("{}/{}", self.collection_path(), self.name());
+        cluster::delete(&self.fleet.client, self.object_name(), uri).await
     }
 }
 
@@ -141,13 +118,12 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    match &args.what {
+    match &args.command {
         Command::Status(args) => gateways::status(args, environment, streams).await,
         Command::Drain(args) => drain::run(args, environment, streams).await,
         Command::Undrain(flags) => {
-            let marker = DrainMarker::for_fleet(&flags.connect(environment).await?);
-            let message = marker.undrain().await?;
-            writeln!(streams.out, "{message}")?;
+            let fleet = &flags.connect(environment).await?;
+            writeln!(streams.out, "{}", DrainMarker { fleet }.undrain().await?)?;
             Ok(Exit::Success)
         }
     }
@@ -155,30 +131,23 @@ pub async fn run(
 
 #[cfg(test)]
 mod tests {
-    use http::{Method, Request, Response};
-    use kube::client::Body;
+    use std::future::ready;
 
     use super::*;
 
     #[tokio::test]
     async fn undrain_reports_missing_marker() {
-        let message = async |found: u16| {
-            let service = tower::service_fn(move |request: Request<Body>| {
-                let is_read = request.method() == Method::GET;
-                let response = Response::builder().status(if is_read { found } else { 200 });
-                let response = response.body(Body::from(b"{}".to_vec()));
-                std::future::ready(Ok::<_, std::io::Error>(response.unwrap()))
+        let message = async |code_of_get: u16| {
+            let fleet = &FleetClient::simulated(move |method, _| {
+                let code = if method == "GET" { code_of_get } else { 200 };
+                ready(Ok((code, "{}".to_owned())))
             });
-            let mark = DrainMarker::new(Client::new(service, "default"), "zen", "other");
-            mark.undrain().await.unwrap()
+            DrainMarker { fleet }.undrain().await.unwrap()
         };
         assert_eq!(message(200).await, "the region accepts events again");
         // A user who may remove it need not be allowed to read it.
         assert_eq!(message(403).await, "the region accepts events again");
-        let nothing = message(404).await;
-        assert!(
-            nothing.contains("configmap zen/other-region-drained"),
-            "{nothing}"
-        );
+        let text = message(404).await;
+        assert!(text.contains("configmap zen/f-region-drained"), "{text}");
     }
 }

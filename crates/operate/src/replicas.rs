@@ -43,31 +43,23 @@ pub(super) enum Error {
         "no core was started on {}: name its data directory with --data-dir, or its admin port with --admin-url",
         .0.display()
     )]
-    None(PathBuf),
-    #[error("no core answers; the last one asked was {url}")]
-    Unreachable {
-        url: String,
-        #[source]
-        source: Box<client::Error>,
-    },
-    #[error("the core at {url} does not answer within {STATUS_TIMEOUT:?}")]
-    Timeout { url: String },
+    NeverStarted(PathBuf),
+    #[error("no core answers; the last one asked was {0}")]
+    Unreachable(String, #[source] Box<client::Error>),
+    #[error("the core at {0} does not answer within {STATUS_TIMEOUT:?}")]
+    Timeout(String),
     #[error("the core at {url} answered {status}: {text}")]
     Refused {
         url: String,
         status: http::StatusCode,
         text: String,
     },
-    #[error("{url} is no core: only cores and `zen-fabric dev --replicas 1` have /fleet")]
-    NoReplica { url: String },
+    #[error("{0} is no core: only cores and `zen-fabric dev --replicas 1` have /fleet")]
+    NoReplica(String),
     #[error("find the token of the replica")]
     Token(#[from] FileError),
-    #[error("build a request to {url}")]
-    Request {
-        url: String,
-        #[source]
-        source: http::Error,
-    },
+    #[error("build a request to {0}")]
+    Request(String, #[source] http::Error),
 }
 
 /// Client for the admin port of one core.
@@ -80,36 +72,45 @@ pub(super) struct Replica {
 }
 
 impl ReplicaFlags {
-    /// Returns the data directories of the cores that run on this machine.
-    pub(super) fn dirs(&self, environment: &Environment) -> Result<Vec<PathBuf>, Failure> {
-        let dir = data_dir(self.data_dir.as_deref(), environment)?;
-        let entries = fs::read_dir(dir.join(config::CORES_DIR))
-            .into_iter()
-            .flatten();
-        let mut dirs: Vec<PathBuf> = entries
-            .filter_map(|entry| Some(entry.ok()?.path()))
-            .filter(|path| path.join(URL_FILE).exists())
-            .collect();
-        dirs.sort();
-        if dirs.is_empty() {
-            dirs.push(dir);
+    /// Returns clients for the processes that the flags name: at least one.
+    pub(super) fn replicas(&self, environment: &Environment) -> Result<Vec<Replica>, Failure> {
+        let dirs = core_dirs(data_dir(self.data_dir.as_deref(), environment)?);
+        let first_dir = dirs.first().cloned().unwrap_or_default();
+        if !self.admin_url.is_empty() {
+            let urls = self.admin_url.iter();
+            return urls.map(|url| Replica::new(url, &first_dir)).collect();
         }
-        Ok(dirs)
+        let mut replicas = Vec::new();
+        for dir in &dirs {
+            if let Ok(url) = fs::read_to_string(dir.join(URL_FILE)) {
+                replicas.push(Replica::new(url.trim(), dir)?);
+            }
+        }
+        if replicas.is_empty() {
+            return Err(Error::NeverStarted(first_dir).into());
+        }
+        Ok(replicas)
     }
 }
 
-/// Returns the data directory that the flag `--data-dir` names, else the environment variable, else the default, as
-/// a process itself finds it.
+/// Returns the data directories of the cores of `dev` below `dir`, or else `dir` itself.
+fn core_dirs(dir: PathBuf) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir.join(config::CORES_DIR)).into_iter();
+    let paths = entries.flatten().flatten().map(|entry| entry.path());
+    let mut dirs: Vec<PathBuf> = paths.filter(|path| path.join(URL_FILE).exists()).collect();
+    dirs.sort();
+    if dirs.is_empty() { vec![dir] } else { dirs }
+}
+
+/// Returns the data directory as a process finds it: by the flag, else by the variable, else the default.
 pub fn data_dir(flag: Option<&Path>, environment: &Environment) -> Result<PathBuf, Failure> {
     if let Some(dir) = flag {
         return Ok(dir.to_owned());
     }
     let mut config = config::Config::default();
     if let Some(text) = command::variable(environment, "ZEN_FABRIC_DATA_DIR") {
-        config
-            .data_dir
-            .set(text)
-            .map_err(|message| Failure::usage(format!("ZEN_FABRIC_DATA_DIR: {message}")))?;
+        let invalid = |message| Failure::usage(format!("ZEN_FABRIC_DATA_DIR: {message}"));
+        config.data_dir.set(text).map_err(invalid)?;
     }
     Ok(config.data_dir)
 }
@@ -121,65 +122,30 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     Ok(duration)
 }
 
-/// Asks all cores for their status, and returns those that answer: at least one.
-pub(super) async fn core_statuses(
-    flags: &ReplicaFlags,
-    dirs: &[PathBuf],
-) -> Result<Vec<(Replica, Status)>, Failure> {
-    let mut replicas = Vec::new();
-    if flags.admin_url.is_empty() {
-        for dir in dirs {
-            if let Ok(url) = fs::read_to_string(dir.join(URL_FILE)) {
-                replicas.push(Replica::new(url.trim(), dir)?);
-            }
-        }
-    } else {
-        let dir = dirs.first().cloned().unwrap_or_default();
-        for url in &flags.admin_url {
-            replicas.push(Replica::new(url, &dir)?);
-        }
-    }
+/// Asks all cores for their status, and returns those that answer. If none does, fails with the last error.
+pub(super) async fn core_statuses(replicas: &[Replica]) -> Result<Vec<(&Replica, Status)>, Error> {
     // All are asked at once, so that a stopped replica holds up no other.
-    let requests = replicas.into_iter().map(|replica| async {
-        let status = tokio::time::timeout(STATUS_TIMEOUT, replica.status()).await;
-        let url = replica.url.clone();
-        let status = status.unwrap_or_else(|_elapsed| Err(Error::Timeout { url }));
-        (replica, status)
-    });
-    let mut answers = Vec::new();
-    let mut last_error = None;
-    for (replica, status) in join_all(requests).await {
-        match status {
-            Ok(status) => answers.push((replica, status)),
-            Err(error) => last_error = Some(error),
+    let ask = |replica| tokio::time::timeout(STATUS_TIMEOUT, Replica::status(replica));
+    let results = join_all(replicas.iter().map(ask)).await;
+    let (mut answers, mut last_error) = (Vec::new(), None);
+    for (replica, result) in replicas.iter().zip(results) {
+        match result {
+            Ok(Ok(status)) => answers.push((replica, status)),
+            Ok(Err(error)) => last_error = Some(error),
+            Err(_elapsed) => last_error = Some(Error::Timeout(replica.url.clone())),
         }
     }
-    match (answers.is_empty(), last_error) {
-        (false, _) => Ok(answers),
-        (true, Some(error)) => Err(error.into()),
-        (true, None) => Err(Error::None(dirs.first().cloned().unwrap_or_default()).into()),
+    match last_error {
+        Some(error) if answers.is_empty() => Err(error),
+        _ => Ok(answers),
     }
 }
 
-/// Returns the status of the first gateway that answers; `None`: none does. The URLs come from the flag
-/// `--admin-url` or, without it, from the data directories `dirs`, where running cores store them.
-pub(super) async fn gateway_status(
-    flags: &ReplicaFlags,
-    dirs: &[PathBuf],
-) -> Option<gateway::Status> {
-    let found = dirs.iter().filter_map(|dir| {
-        let url = fs::read_to_string(dir.join(URL_FILE)).ok()?;
-        Some(url.trim().to_owned())
-    });
-    let urls: Vec<String> = if flags.admin_url.is_empty() {
-        found.collect()
-    } else {
-        flags.admin_url.clone()
-    };
-    for url in urls {
-        let replica = Replica::new(&url, Path::new("")).ok()?;
-        let asked = replica.request(Method::GET, "/gateway", None);
-        if let Ok(Ok(body)) = tokio::time::timeout(STATUS_TIMEOUT, asked).await
+/// Returns the status of the first process that answers as a gateway.
+pub(super) async fn gateway_status(replicas: &[Replica]) -> Option<gateway::Status> {
+    for replica in replicas {
+        let request = replica.request(Method::GET, "/gateway", None);
+        if let Ok(Ok(body)) = tokio::time::timeout(STATUS_TIMEOUT, request).await
             && let Ok(status) = serde_json::from_slice(&body)
         {
             return Some(status);
@@ -197,17 +163,14 @@ impl Replica {
         })
     }
 
-    /// Returns the status of the fleet as this core sees it. The names of Ingestors are in it only if the
-    /// request has the core's admin token. The token in the data directory is sent only to the URL that is
-    /// stored beside it.
+    /// Returns the fleet's status as this core sees it; with the names of Ingestors only if the request has the admin
+    /// token. The token in the data directory is sent only to the URL that is stored beside it.
     pub(super) async fn status(&self) -> Result<Status, Error> {
         let token = Token::read(&self.dir).ok();
         let token = token.filter(|(_, url)| *url == self.url);
         let bearer = token.map(|(token, _)| token.bearer());
         let body = self.request(Method::GET, "/fleet", bearer).await?;
-        serde_json::from_slice(&body).map_err(|_no_json| Error::NoReplica {
-            url: self.url.clone(),
-        })
+        serde_json::from_slice(&body).map_err(|_no_json| Error::NoReplica(self.url.clone()))
     }
 
     /// Sends a `POST` request for `path` to the core, with its admin token.
@@ -229,27 +192,18 @@ impl Replica {
         if let Some(bearer) = bearer {
             request = request.header(header::AUTHORIZATION, bearer);
         }
-        let request = request
-            .body(Full::new(Bytes::new()))
-            .map_err(|source| Error::Request {
-                url: url.clone(),
-                source,
-            })?;
-        let sent = self.http.send(request).await;
-        let answer = sent.map_err(|source| Error::Unreachable {
-            url: url.clone(),
-            source: Box::new(source),
-        })?;
+        let request = request.body(Full::new(Bytes::new()));
+        let request = request.map_err(|source| Error::Request(url.clone(), source))?;
+        let answer = self.http.send(request).await;
+        let answer = answer.map_err(|source| Error::Unreachable(url.clone(), source.into()))?;
         let status = answer.status();
         if status == http::StatusCode::NOT_FOUND {
-            return Err(Error::NoReplica { url });
+            return Err(Error::NoReplica(url));
         }
-        let body = answer.into_body();
         if status.is_success() {
-            return Ok(body);
+            return Ok(answer.into_body());
         }
-        let text = String::from_utf8_lossy(&body);
-        let text = text.trim().chars().take(500).collect();
+        let text = client::excerpt(answer.body());
         Err(Error::Refused { url, status, text })
     }
 }

@@ -6,7 +6,7 @@
 
 mod print;
 
-use std::path::PathBuf;
+use std::{collections::BTreeMap, path::PathBuf};
 
 use command::{Environment, Exit, Failure, Streams, output::Format};
 use coordination::{
@@ -92,10 +92,10 @@ pub async fn run(
         new: Some(new),
     } = &args.command
     {
-        let before = fleet::read_file(old, streams)?;
+        let before = fleet::read_file(old, streams)?.current_owners();
         let after = fleet::read_file(new, streams)?;
-        let diff = after.diff_owners(&before.current_owners(), &after.current_owners());
-        print::diff(&diff, args.output, streams)?;
+        let diff = preview::diff(&before, &after.current_owners(), &BTreeMap::new());
+        print::diff(&after, &diff, args.output, streams)?;
         return Ok(Exit::Success);
     }
     let (fleet, cluster) = if let Some(path) = &args.file {
@@ -113,11 +113,10 @@ pub async fn run(
             let wanted = fleet.wanted();
             let placement = assign(&wanted).remove(&lookup.bucket);
             let standby = placement.and_then(|placement| placement.standby);
-            let explained = explain(&fleet.outlook(), &wanted, lookup.bucket, standby);
-            let explained = match &fleet.loads {
-                Some(_) => explained,
-                None => explained.without_loads(),
-            };
+            let mut explained = explain(&fleet.outlook(), &wanted, lookup.bucket, standby);
+            if fleet.loads.is_none() {
+                explained = explained.without_loads();
+            }
             print::explanation(&lookup, &explained, args.output, streams)?;
         }
         Command::Preview {
@@ -125,33 +124,24 @@ pub async fn run(
             add,
             zone_down,
         } => {
-            let change = previewed_change(without.as_deref(), *add, zone_down.as_deref());
+            // `clap` has made sure that one of the three is set.
+            let change = match (without.as_deref(), zone_down.as_deref()) {
+                (Some(pod), _) => FleetChange::Without(PodName(pod.into())),
+                (None, Some(zone)) => FleetChange::ZoneDown(zone.into()),
+                (None, None) => FleetChange::Add(add.unwrap_or(1)),
+            };
             let diff = preview::preview(&fleet.wanted(), &change)?;
-            print::diff(&fleet.weigh(diff), args.output, streams)?;
+            print::diff(&fleet, &diff, args.output, streams)?;
         }
-        Command::Diff { old: Some(old), .. } => {
-            let before = fleet::read_file(old, streams)?;
-            let diff = fleet.diff_owners(&before.current_owners(), &fleet.current_owners());
-            print::diff(&diff, args.output, streams)?;
-        }
-        Command::Diff { old: None, .. } => {
-            let next = preview::owners(&assign(&fleet.wanted()));
-            let diff = fleet.diff_owners(&fleet.current_owners(), &next);
-            print::diff(&diff, args.output, streams)?;
+        Command::Diff { old, .. } => {
+            let current = fleet.current_owners();
+            let (before, after) = match old {
+                Some(old) => (fleet::read_file(old, streams)?.current_owners(), current),
+                None => (current, preview::owners(&assign(&fleet.wanted()))),
+            };
+            let diff = preview::diff(&before, &after, &fleet.loads.clone().unwrap_or_default());
+            print::diff(&fleet, &diff, args.output, streams)?;
         }
     }
     Ok(Exit::Success)
-}
-
-/// Returns the change to the fleet that the flags ask to preview; `clap` has made sure that one of them is set.
-fn previewed_change(
-    without: Option<&str>,
-    add: Option<u16>,
-    zone_down: Option<&str>,
-) -> FleetChange {
-    match (without, zone_down) {
-        (Some(pod), _) => FleetChange::Without(PodName(pod.into())),
-        (None, Some(zone)) => FleetChange::ZoneDown(zone.into()),
-        (None, None) => FleetChange::Add(add.unwrap_or(1)),
-    }
 }

@@ -9,15 +9,13 @@ use http::{HeaderName, HeaderValue, Method, Uri};
 use secrecy::SecretString;
 
 use super::http::Client;
-use base::time::SystemClock;
 use command::{
     Environment, Exit, Failure, Streams,
     request::{parse_header, read_body, read_file},
 };
 use verify::Descriptor;
 
-/// Environment variable that may hold the secret for signing events: other users of the machine see flags, but not
-/// variables.
+/// Variable that may hold the secret: other users of the machine see flags, but not variables.
 const SECRET_VARIABLE: &str = "ZEN_SEND_SECRET";
 
 /// The arguments of `zen-fabric send`.
@@ -81,8 +79,7 @@ pub struct Args {
     quiet: bool,
 }
 
-/// Reads the number of events per second from the command line, from about one event a day to one a microsecond: no
-/// schedule makes sense beyond.
+/// Reads events per second, from about one a day to one a microsecond: no schedule makes sense beyond.
 fn parse_rate(text: &str) -> Result<f64, String> {
     let rate: f64 = text.parse().map_err(|error| format!("{error}"))?;
     if (0.000_01..=1_000_000.0).contains(&rate) {
@@ -99,10 +96,8 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let body = read_body(&args.data, streams)?;
     let secret = read_secret(args, environment)?;
-    let scheme = args
-        .options
-        .scheme(args.scheme, secret.as_ref())
-        .map_err(Failure::usage)?;
+    let scheme = args.options.scheme(args.scheme, secret.as_ref());
+    let scheme = scheme.map_err(Failure::usage)?;
     let template = deliver::Template {
         method: args.method.clone(),
         uri: checked_url(&args.url)?,
@@ -113,16 +108,10 @@ pub async fn run(
         scheme,
         body,
     };
-    let plan = deliver::Plan {
-        count: args.repeat,
-        rate: args.rate,
-        id: args.id.clone(),
-        quiet: args.quiet,
-    };
     // The certificate is shown in the handshake, and not in a request.
     let identity = secret.as_ref().filter(|_| args.scheme.about.name == "mtls");
     let client = Client::with_identity(identity, args.ca_file.as_deref())?;
-    deliver::send_all(&client, &template, &plan, &SystemClock, streams).await
+    deliver::send_all(&client, &template, args, streams).await
 }
 
 fn checked_url(url: &Uri) -> Result<Uri, Failure> {
@@ -135,6 +124,7 @@ fn checked_url(url: &Uri) -> Result<Uri, Failure> {
     Ok(url.clone())
 }
 
+/// Returns the secret from the file, else from the flag, else from the variable.
 fn read_secret(args: &Args, environment: &Environment) -> Result<Option<SecretString>, Failure> {
     if let Some(path) = &args.secret_file {
         let text = String::from_utf8(read_file(path)?)

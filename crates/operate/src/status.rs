@@ -2,12 +2,12 @@
 
 use std::io;
 
-use super::replicas;
-use api::ingestor::{Follower, Followers, Missing};
-use command::{
-    Environment, Exit, Failure, Streams,
-    output::{self, Format},
+use super::{
+    replicas,
+    terminal::{or_dash, table},
 };
+use api::ingestor::{Follower, Followers, Missing};
+use command::{Environment, Exit, Failure, Streams, output::Format};
 use ops::admin::{
     fleet::{Member, Status, StoredObservations},
     gateway,
@@ -23,23 +23,17 @@ pub struct Args {
     output: Format,
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("no core answers")]
-struct NoCoreAnswers;
-
 pub async fn run(
     args: &Args,
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let dirs = args.replica_flags.dirs(environment)?;
-    let answers = match replicas::core_statuses(&args.replica_flags, &dirs).await {
+    let replicas = args.replica_flags.replicas(environment)?;
+    let answers = match replicas::core_statuses(&replicas).await {
         Ok(answers) => answers,
         // A gateway knows nothing of the fleet, and something of itself.
-        Err(failure) => {
-            let Some(gateway) = replicas::gateway_status(&args.replica_flags, &dirs).await else {
-                return Err(failure);
-            };
+        Err(error) => {
+            let gateway = replicas::gateway_status(&replicas).await.ok_or(error)?;
             match args.output {
                 Format::Json => streams.print_json(&gateway)?,
                 Format::Text => print_gateway(&gateway, streams.out)?,
@@ -48,7 +42,7 @@ pub async fn run(
         }
     };
     let answers = answers.into_iter().map(|(_, status)| status).collect();
-    let status = Status::merged(answers).ok_or(NoCoreAnswers)?;
+    let status = Status::merged(answers).ok_or("no core answers")?;
     match args.output {
         Format::Json => streams.print_json(&status)?,
         Format::Text => print_fleet(&status, streams.out)?,
@@ -80,91 +74,57 @@ fn print_gateway(gateway: &gateway::Status, out: &mut dyn io::Write) -> io::Resu
 }
 
 fn print_fleet(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
-    let Status {
-        fleet,
-        region,
-        leader,
-        term,
-        version,
-        buckets,
-        moving,
-        members,
-        missing,
-        observations,
-        sources,
-        waits,
-        ..
-    } = status;
-    writeln!(out, "fleet     {fleet}, region {region}")?;
-    match (leader, term) {
-        (Some(leader), Some(term)) => writeln!(out, "leader    {leader}, term {term}")?,
-        (Some(_) | None, _) => writeln!(out, "leader    none")?,
+    let (members, sources) = (&status.members, &status.sources);
+    writeln!(out, "fleet     {}, region {}", status.fleet, status.region)?;
+    match status.leader.as_ref().zip(status.term) {
+        Some((leader, term)) => writeln!(out, "leader    {leader}, term {term}")?,
+        None => writeln!(out, "leader    none")?,
     }
     let owned: usize = members.iter().map(|member| member.buckets).sum();
-    let unowned = usize::from(*buckets).saturating_sub(owned);
+    let unowned = usize::from(status.buckets).saturating_sub(owned);
     writeln!(
         out,
-        "map       version {version}: {owned} of {buckets} buckets owned, {unowned} by nobody, {moving} moving"
+        "map       version {}: {owned} of {} buckets owned, {unowned} by nobody, {} moving",
+        status.version, status.buckets, status.moving
     )?;
     let backlog: u64 = members.iter().filter_map(|member| member.backlog).sum();
     let events = |missing: &Missing| u64::try_from(missing.events).unwrap_or(0);
-    let missing_backlog: u64 = missing.iter().map(events).sum();
+    let missing_backlog: u64 = status.missing.iter().map(events).sum();
     writeln!(out, "backlog   {}", backlog.saturating_add(missing_backlog))?;
-    for Missing {
-        gateway,
-        since,
-        events,
-    } in missing
-    {
+    for missing in &status.missing {
         writeln!(
             out,
-            "missing   gateway {gateway} since {since}: {events} accepted events wait on its volume"
+            "missing   gateway {} since {}: {} accepted events wait on its volume",
+            missing.gateway, missing.since, missing.events
         )?;
     }
-    let StoredObservations { count, limit } = observations;
-    if *limit > 0 {
+    let StoredObservations { count, limit } = status.observations;
+    if limit > 0 {
         writeln!(out, "stored    {count} of at most {limit} Observations")?;
     }
     if sources.count > 0 {
         let Followers { count, behind, .. } = sources;
         writeln!(out, "sources   {count} inside the cluster, {behind} behind")?;
     }
-    for line in waits {
+    for line in &status.waits {
         writeln!(out, "not ready {line}")?;
     }
-    writeln!(out)?;
     let head = [
         "REPLICA", "STATE", "ZONE", "BUILD", "BUCKETS", "EPOCHS", "GATE", "LINK", "BACKLOG", "",
     ];
-    write!(out, "{}", table(head, members.iter().map(member_row)))?;
-    if !sources.first.is_empty() {
-        writeln!(out)?;
-        let head = ["SOURCE", "SEEN", "BEHIND SINCE", "MAY HAVE MISSED"];
-        write!(
-            out,
-            "{}",
-            table(head, sources.first.iter().map(follower_row))
-        )?;
-    }
+    write!(out, "\n{}", table(head, members.iter().map(member_row)))?;
     let unlisted = sources.count.saturating_sub(sources.first.len());
-    if unlisted > 0 {
-        let label = if sources.first.is_empty() {
-            "\nsources by name".to_owned()
-        } else {
-            format!("and {unlisted} more")
-        };
-        writeln!(out, "{label}: `kubectl get ingestors -A`")?;
+    if !sources.first.is_empty() {
+        let head = ["SOURCE", "SEEN", "BEHIND SINCE", "MAY HAVE MISSED"];
+        let rows = sources.first.iter().map(follower_row);
+        write!(out, "\n{}", table(head, rows))?;
+        if unlisted > 0 {
+            writeln!(out, "and {unlisted} more: `kubectl get ingestors -A`")?;
+        }
+    } else if unlisted > 0 {
+        writeln!(out, "\nsources by name: `kubectl get ingestors -A`")?;
     }
     Ok(())
-}
-
-fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
-    let head = std::iter::once(head.map(str::to_owned));
-    output::table(&head.chain(rows).collect::<Vec<_>>())
-}
-
-fn dash() -> String {
-    "-".to_owned()
 }
 
 /// Returns the table row of an Ingestor that follows objects or logs of the cluster.
@@ -173,19 +133,16 @@ fn follower_row(follower: &Follower) -> [String; 4] {
     [
         format!("{}/{}", follower.namespace, follower.ingestor),
         follower.seen.to_string(),
-        follower.behind_since.clone().unwrap_or_else(dash),
-        last_gap.map_or_else(dash, |gap| format!("{:?} until {}", gap.missed, gap.until)),
+        or_dash(follower.behind_since.as_ref()),
+        or_dash(last_gap.map(|gap| format!("{:?} until {}", gap.missed, gap.until))),
     ]
 }
 
 fn member_row(member: &Member) -> [String; 10] {
-    let epochs = match (
-        member.epochs.first_key_value(),
-        member.epochs.last_key_value(),
-    ) {
-        (Some((first, _)), Some((last, _))) if first != last => format!("{first}…{last}"),
-        (Some((only, _)), _) => only.to_string(),
-        (None, _) => dash(),
+    let mut epochs = member.epochs.keys();
+    let epochs = match (epochs.next(), epochs.next_back()) {
+        (Some(first), Some(last)) => format!("{first}…{last}"),
+        (only, _) => or_dash(only),
     };
     [
         member.holder.clone(),
@@ -194,19 +151,18 @@ fn member_row(member: &Member) -> [String; 10] {
         member.build.clone(),
         member.buckets.to_string(),
         epochs,
-        member.gate.clone().unwrap_or_else(dash),
-        member.link.clone().unwrap_or_else(dash),
-        member.backlog.map_or_else(dash, |count| count.to_string()),
+        or_dash(member.gate.as_ref()),
+        or_dash(member.link.as_ref()),
+        or_dash(member.backlog),
         if member.leads { "leader" } else { "" }.to_owned(),
     ]
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
+    use serde_json::json;
 
     use super::*;
-    use api::ingestor::{Gap, Missed};
 
     #[test]
     fn prints_gateway_status() {
@@ -222,79 +178,39 @@ mod tests {
         let mut out = Vec::new();
         print_gateway(&gateway, &mut out).unwrap();
         let text = String::from_utf8(out).unwrap();
-        assert!(
-            text.starts_with(
-                "\
+        let head = "\
 gateway   https://hooks.example.com
 not ready journal: it is full
 journal   1271 events wait, 2 dead letters, 7 of 8 MiB used
-"
-            ),
-            "{text}"
-        );
+";
+        assert!(text.starts_with(head), "{text}");
     }
 
     #[test]
     fn prints_fleet_status() {
-        let member = |pod: &str, leads, backlog| Member {
-            pod: pod.to_owned(),
-            holder: format!("{pod}#1"),
-            state: "Active".to_owned(),
-            zone: "a".to_owned(),
-            build: "0.1.0".to_owned(),
-            leads,
-            buckets: 512,
-            epochs: BTreeMap::from([(3, "0-511".to_owned()), (9, "700".to_owned())]),
-            link: None,
-            gate: Some("open".to_owned()),
-            backlog,
+        let member = |pod: &str, leads: bool, backlog: Option<u64>| {
+            json!({
+                "pod": pod, "holder": format!("{pod}#1"), "state": "Active", "zone": "a", "build": "0.1.0",
+                "leads": leads, "buckets": 512, "epochs": { "3": "0-511", "9": "700" },
+                "gate": "open", "backlog": backlog,
+            })
         };
-        let time = || "2026-01-01T00:00:00Z".to_owned();
-        let late = Follower {
-            namespace: "team-a".to_owned(),
-            ingestor: "warnings".to_owned(),
-            seen: 1271,
-            behind_since: Some(time()),
-            last_gap: Some(Gap {
-                missed: Missed::Deletions,
-                since: time(),
-                until: time(),
-            }),
-        };
-        let well = Follower {
-            ingestor: "errors".to_owned(),
-            behind_since: None,
-            last_gap: None,
-            ..late.clone()
-        };
-        let status = Status {
-            fleet: "zen".to_owned(),
-            region: "eu".to_owned(),
-            leader: Some("core-0#1".to_owned()),
-            term: Some(4),
-            version: 9,
-            buckets: 1024,
-            members: vec![
-                member("core-0", true, Some(2)),
-                member("core-10", false, None),
-            ],
-            missing: vec![Missing {
-                gateway: "gateway-1".to_owned(),
-                since: "2026-01-01T00:00:00Z".to_owned(),
-                events: 1271,
-            }],
-            observations: StoredObservations {
-                count: 1271,
-                limit: 500_000,
-            },
-            sources: Followers {
-                count: 12,
-                behind: 1,
-                first: vec![late, well],
-            },
-            waits: vec!["core-2 waits for fleet: reasons".to_owned()],
-            ..Status::default()
-        };
+        let time = "2026-01-01T00:00:00Z";
+        let lagging = json!({
+            "namespace": "team-a", "ingestor": "warnings", "seen": 1271, "behindSince": time,
+            "lastGap": { "missed": "Deletions", "since": time, "until": time },
+        });
+        let healthy = json!({ "namespace": "team-a", "ingestor": "errors", "seen": 1271 });
+        let status = json!({
+            "fleet": "zen", "region": "eu", "pod": "core-0", "leader": "core-0#1", "term": 4,
+            "version": 9, "buckets": 1024, "moving": 0,
+            "members": [member("core-0", true, Some(2)), member("core-10", false, None)],
+            "missing": [{ "gateway": "gateway-1", "since": time, "events": 1271 }],
+            "observations": { "count": 1271, "limit": 500_000 },
+            "sources": { "count": 12, "behind": 1, "first": [lagging, healthy] },
+            "waits": ["core-2 waits for fleet: reasons"],
+        });
+        let status: Status = serde_json::from_value(status).unwrap();
         let mut out = Vec::new();
         print_fleet(&status, &mut out).unwrap();
         assert_eq!(

@@ -2,26 +2,22 @@
 
 use serde_json::Value;
 
+use crate::fleet::FleetClient;
 use command::cluster::{list, text_at};
 use ops::kube::accounts::CoreAccount;
 
 /// Service accounts as which cores act for a namespace.
 const ACCOUNTS: [&str; 2] = ["zen-source", "zen-remediator"];
 
-/// Returns what to do about each binding that gives a namespace's account rights elsewhere, and nothing if bindings may
-/// not be listed. `fleet_namespace` is the namespace of the cores.
-pub(super) async fn cross_namespace_notes(
-    client: &kube::Client,
-    fleet_namespace: &str,
-) -> Vec<String> {
+/// Returns advice on each binding that gives a namespace's account rights elsewhere; none if bindings may not be
+/// listed.
+pub(super) async fn cross_namespace_notes(fleet: &FleetClient) -> Vec<String> {
     let mut notes = Vec::new();
     for plural in ["clusterrolebindings", "rolebindings"] {
         let path = format!("/apis/rbac.authorization.k8s.io/v1/{plural}");
-        let listed = list(client, plural, &path, |binding| {
-            Some(binding_notes(binding, fleet_namespace))
-        })
-        .await;
-        notes.extend(listed.unwrap_or_default().into_iter().flatten());
+        let parse = |binding: &Value| Some(binding_notes(binding, fleet.namespace()));
+        let listed = list(&fleet.client, plural, &path, parse).await;
+        notes.extend(listed.unwrap_or_default().concat());
     }
     notes
 }
@@ -62,13 +58,7 @@ mod tests {
         let everywhere = notes(None, "zen-remediator", "shop");
         assert!(everywhere[0].contains("give them to zen-remediator.shop of namespace zen-system"));
         assert_eq!(notes(Some("other"), "zen-source", "shop").len(), 1);
-        assert_eq!(
-            notes(Some("shop"), "zen-source", "shop"),
-            Vec::<String>::new()
-        );
-        assert_eq!(
-            notes(None, "zen-source.shop", "zen-system"),
-            Vec::<String>::new()
-        );
+        assert!(notes(Some("shop"), "zen-source", "shop").is_empty());
+        assert!(notes(None, "zen-source.shop", "zen-system").is_empty());
     }
 }

@@ -1,29 +1,25 @@
 //! Checks whether events can come in: a Service must lead senders to a gateway, and the webhook endpoints must
 //! accept events.
 
-use kube::{Client, Resource as _};
+use kube::Client;
 use serde_json::Value;
 
 use super::{Finding, finding, release::list_chart_objects};
-use crate::fleet::FleetClient;
-use api::{
-    Ingestor,
-    ingestor::{Endpoint, State, shut_out},
-};
-use command::cluster::{list, text_at};
+use crate::fleet::{FleetClient, list_ingestors};
+use api::ingestor::{Endpoint, State, shut_out};
+use command::cluster::text_at;
 use ops::kube::failure::Failure;
 
 /// Name of the port for senders of webhooks in the Services that the Helm chart makes.
 const HOOKS_PORT: &str = "hooks";
 
-/// Maximum number of closed webhook endpoints, which accept no events, that `zen-fabric check` lists with their
-/// names and reasons. It only says how many more there are.
+/// Maximum number of closed endpoints that are listed by name; all are counted.
 const MAX_LISTED: usize = 10;
 
 /// Checks whether the Services that the Helm chart has made for senders of webhooks lead to ready gateways.
-pub(super) async fn check_services(fleet_client: &FleetClient) -> Vec<Finding> {
-    match list_services_and_slices(fleet_client).await {
-        Ok((services, slices)) => judge_services(services, &slices),
+pub(super) async fn check_services(fleet: &FleetClient) -> Vec<Finding> {
+    match judge_services(fleet).await {
+        Ok(findings) => findings,
         // The API of `dev` has no Services.
         Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
         Err(failure) => {
@@ -33,31 +29,13 @@ pub(super) async fn check_services(fleet_client: &FleetClient) -> Vec<Finding> {
     }
 }
 
-type ReadyEndpoints = (String, usize);
-
-async fn list_services_and_slices(
-    fleet_client: &FleetClient,
-) -> Result<(Vec<String>, Vec<ReadyEndpoints>), Failure> {
-    let services = list_chart_objects(
-        fleet_client,
-        "/api/v1/services",
-        "gateway",
-        webhook_service_name,
-    )
-    .await?;
+async fn judge_services(fleet: &FleetClient) -> Result<Vec<Finding>, Failure> {
+    let services = list_chart_objects(fleet, "/api/v1/services", "gateway").await?;
     let slices = "/apis/discovery.k8s.io/v1/endpointslices";
-    let slices = list_chart_objects(fleet_client, slices, "gateway", |slice| {
-        Some(ready_endpoints(slice))
-    })
-    .await?;
-    Ok((services, slices))
-}
-
-fn judge_services(services: Vec<String>, slices: &[ReadyEndpoints]) -> Vec<Finding> {
-    let judge = |service: String| {
+    let slices = list_chart_objects(fleet, slices, "gateway").await?;
+    let judge = |service: &str| {
         // There is a slice for each family of addresses, and one for each hundred.
-        let its_slices = slices.iter().filter(|(name, _)| *name == service);
-        let gateways: usize = its_slices.map(|(_, ready)| ready).sum();
+        let gateways: usize = slices.iter().map(|slice| ready_pods(slice, service)).sum();
         let plural = if gateways == 1 { "" } else { "s" };
         finding(
             gateways > 0,
@@ -67,57 +45,46 @@ fn judge_services(services: Vec<String>, slices: &[ReadyEndpoints]) -> Vec<Findi
             ),
         )
     };
-    services.into_iter().map(judge).collect()
+    let names = services.iter().filter_map(webhook_service_name);
+    Ok(names.map(judge).collect())
 }
 
 /// Returns the name of a Service, if it has a port for senders of webhooks.
-fn webhook_service_name(service: &Value) -> Option<String> {
+fn webhook_service_name(service: &Value) -> Option<&str> {
     let mut ports = service.pointer("/spec/ports")?.as_array()?.iter();
     ports.find(|port| port.get("name").and_then(Value::as_str) == Some(HOOKS_PORT))?;
-    let name = service.pointer("/metadata/name")?.as_str()?;
-    Some(name.to_owned())
+    service.pointer("/metadata/name")?.as_str()
 }
 
-/// Returns the name of the Service to which an `EndpointSlice` belongs, and how many of the Pods in the slice are
-/// ready.
-fn ready_endpoints(slice: &Value) -> ReadyEndpoints {
-    let service = text_at(slice, "/metadata/labels/kubernetes.io~1service-name");
-    let endpoints = slice.get("endpoints").and_then(Value::as_array);
+/// Counts the ready Pods in an `EndpointSlice`; 0 if it belongs to another Service.
+fn ready_pods(slice: &Value, service: &str) -> usize {
+    if text_at(slice, "/metadata/labels/kubernetes.io~1service-name") != service {
+        return 0;
+    }
+    let pods = slice.get("endpoints").and_then(Value::as_array);
     // Absent means ready.
-    let is_ready =
-        |endpoint: &&Value| endpoint.pointer("/conditions/ready") != Some(&Value::Bool(false));
-    let ready = endpoints.into_iter().flatten().filter(is_ready).count();
-    (service.to_owned(), ready)
+    let is_ready = |pod: &&Value| pod.pointer("/conditions/ready") != Some(&Value::Bool(false));
+    pods.into_iter().flatten().filter(is_ready).count()
 }
 
 /// Checks whether the webhook endpoints of all Ingestors accept events.
 pub(super) async fn check_endpoints(client: &Client) -> Result<Vec<Finding>, Failure> {
-    let path = Ingestor::url_path(&(), None);
-    let parse = |object: &Value| {
-        // One that can't be read is of another release.
-        let ingestor = serde_json::from_value(object.clone()).ok()?;
-        Endpoint::of(&ingestor)
-    };
-    let endpoints = list(client, "ingestors of all namespaces", &path, parse).await?;
-    Ok(judge_endpoints(endpoints))
+    // An Ingestor that can't be read is of another release.
+    let parse = |object: &Value| Endpoint::of(&serde_json::from_value(object.clone()).ok()?);
+    Ok(judge_endpoints(list_ingestors(client, parse).await?))
 }
 
 fn judge_endpoints(endpoints: Vec<Endpoint>) -> Vec<Finding> {
-    let open = endpoints
-        .iter()
-        .filter(|endpoint| endpoint.state == State::Open)
-        .count();
+    let is_open = |endpoint: &&Endpoint| endpoint.state == State::Open;
+    let open = endpoints.iter().filter(is_open).count();
     let summary = match endpoints.len() {
         0 => "there is no endpoint for senders yet".to_owned(),
         count => format!("{open} of {count} endpoints are open"),
     };
     let closed = shut_out(endpoints);
     let more = closed.len().saturating_sub(MAX_LISTED);
-    let mut findings: Vec<_> = closed
-        .into_iter()
-        .take(MAX_LISTED)
-        .map(closed_endpoint_finding)
-        .collect();
+    let listed = closed.into_iter().take(MAX_LISTED);
+    let mut findings: Vec<_> = listed.map(closed_endpoint_finding).collect();
     if more > 0 {
         let more = format!("{more} more endpoints are closed: kubectl get ingestors -A lists them");
         findings.push(Finding::failed(more));
@@ -133,11 +100,7 @@ fn closed_endpoint_finding(endpoint: Endpoint) -> Finding {
         State::Closed { reason, message } => format!("{reason}: {message}"),
         State::Open | State::Pending => String::new(),
     };
-    let Endpoint {
-        namespace,
-        ingestor,
-        ..
-    } = endpoint;
+    let (namespace, ingestor) = (endpoint.namespace, endpoint.ingestor);
     Finding::failed(format!(
         "the endpoint of Ingestor {namespace}/{ingestor} accepts no events: {why}"
     ))
@@ -155,9 +118,10 @@ mod tests {
             "metadata": { "labels": { "kubernetes.io/service-name": "hooks" } },
             "endpoints": [{ "conditions": { "ready": true } }, {}, { "conditions": { "ready": false } }],
         });
-        assert_eq!(ready_endpoints(&slice), ("hooks".to_owned(), 2));
-        let none = json!({ "metadata": {}, "endpoints": null });
-        assert_eq!(ready_endpoints(&none).1, 0);
+        assert_eq!(ready_pods(&slice, "hooks"), 2);
+        assert_eq!(ready_pods(&slice, "other"), 0);
+        let empty = json!({ "metadata": slice["metadata"], "endpoints": null });
+        assert_eq!(ready_pods(&empty, "hooks"), 0);
     }
 
     #[test]
@@ -174,7 +138,7 @@ mod tests {
         let mut all: Vec<_> = (0..12).map(closed).collect();
         let findings = judge_endpoints(all.clone());
         assert_eq!(findings.len(), MAX_LISTED + 1);
-        assert!(findings.iter().all(|one| !one.ok));
+        assert!(findings.iter().all(|finding| !finding.ok));
         assert_eq!(
             findings[0].text,
             "the endpoint of Ingestor team/in-0 accepts no events: SecretForbidden: the gateway may not read it"

@@ -19,13 +19,9 @@ pub(super) fn check(
     answer: Result<Bytes, String>,
     min_validity: Duration,
 ) -> Vec<Finding> {
+    let now = SystemClock.now().0 / 1_000;
     match answer {
-        Ok(text) => judge_metrics(
-            name,
-            &String::from_utf8_lossy(&text),
-            SystemClock.now().0 / 1_000,
-            min_validity,
-        ),
+        Ok(text) => judge_metrics(name, &String::from_utf8_lossy(&text), now, min_validity),
         Err(why) => vec![Finding::failed(why)],
     }
 }
@@ -39,65 +35,44 @@ fn metric_value(text: &str, name: &str) -> Option<f64> {
     line?.trim().parse().ok()
 }
 
+/// Judges the text of `/metrics` of the process `name`. `now` is in Unix seconds.
 fn judge_metrics(name: &str, text: &str, now: i64, min_validity: Duration) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let days = |seconds: f64| seconds / 86_400.0;
+    let value = |metric: &str| metric_value(text, metric);
     #[expect(clippy::cast_precision_loss, reason = "a time in seconds has 34 bits")]
     let now = now as f64;
-    for (metric, purpose) in [
-        (
-            "peer_certificate_expires_timestamp_seconds",
-            "for its peers",
-        ),
-        (
-            "gateway_certificate_expires_timestamp_seconds",
-            "for senders",
-        ),
-    ] {
-        if let Some(expires_at) = metric_value(text, metric).filter(|expires_at| *expires_at > 0.0)
-        {
-            let seconds_left = expires_at - now;
-            let summary = format!(
-                "{name}: the certificate {purpose} expires in {:.1} days",
-                days(seconds_left)
-            );
+    for (role, purpose) in [("peer", "for its peers"), ("gateway", "for senders")] {
+        let expires_at = value(&format!("{role}_certificate_expires_timestamp_seconds"));
+        if let Some(expires_at) = expires_at.filter(|seconds| *seconds > 0.0) {
+            let days = (expires_at - now) / 86_400.0;
+            let is_valid = expires_at - now >= min_validity.as_secs_f64();
+            let summary = format!("{name}: the certificate {purpose} expires in {days:.1} days");
             let renew = format!("{summary}: renew it");
-            findings.push(finding(
-                seconds_left >= min_validity.as_secs_f64(),
-                summary,
-                renew,
-            ));
+            findings.push(finding(is_valid, summary, renew));
         }
     }
-    if let Some(available) = metric_value(text, "journal_available") {
+    if let Some(available) = value("journal_available") {
         findings.push(finding(
             available > 0.0,
             format!("{name}: the journal accepts events"),
             format!("{name}: the journal accepts no events; the gateway's log says why"),
         ));
     }
-    let sizes = (
-        metric_value(text, "journal_live_bytes"),
-        metric_value(text, "journal_limit_bytes"),
-    );
-    if let (Some(used), Some(limit)) = sizes {
+    if let Some((used, limit)) = value("journal_live_bytes").zip(value("journal_limit_bytes")) {
         let ratio = if limit > 0.0 { used / limit } else { 0.0 };
         let summary = format!("{name}: the journal is {:.0} % full", ratio * 100.0);
         let why = format!("{summary}: cores don't keep up, or Ingestors are paused or held");
         findings.push(finding(ratio < FULL_RATIO, summary, why));
     }
-    let observations = (
-        metric_value(text, "engine_observations"),
-        metric_value(text, "engine_observations_limit"),
-    );
-    if let (Some(stored), Some(limit)) = observations {
+    let observations = value("engine_observations").zip(value("engine_observations_limit"));
+    if let Some((stored, limit)) = observations {
         let summary = format!("{name}: the cluster has {stored} of at most {limit} Observations");
         let why = format!(
             "{summary}: events wait; `kubectl get ingestors -A` shows whose, and their conditions what to do"
         );
         findings.push(finding(stored < limit, summary, why));
     }
-    if let Some(offset) = metric_value(text, "clock_offset_seconds") {
+    if let Some(offset) = value("clock_offset_seconds") {
         findings.push(finding(
             offset.abs() <= MAX_CLOCK_OFFSET,
             format!("{name}: its clock is right"),
@@ -106,7 +81,7 @@ fn judge_metrics(name: &str, text: &str, now: i64, min_validity: Duration) -> Ve
             ),
         ));
     }
-    if let Some(gate_open) = metric_value(text, "fleet_gate_open") {
+    if let Some(gate_open) = value("fleet_gate_open") {
         findings.push(finding(
             gate_open > 0.0,
             format!("{name}: it owns its buckets"),
@@ -126,30 +101,18 @@ mod tests {
             zen_fabric_journal_live_bytes 80\nzen_fabric_journal_limit_bytes 100\n\
             zen_fabric_peer_certificate_expires_timestamp_seconds 1000000\n\
             zen_fabric_engine_observations 70\nzen_fabric_engine_observations_limit 50\n";
-        let all = judge_metrics(
-            "http://a",
-            text,
-            1_000_000 - 86_400,
-            Duration::from_hours(48),
-        );
-        let summary: Vec<(bool, &str)> = all.iter().map(|one| (one.ok, &*one.text)).collect();
-        assert_eq!(
-            summary,
-            [
-                (
-                    false,
-                    "http://a: the certificate for its peers expires in 1.0 days: renew it"
-                ),
-                (true, "http://a: the journal accepts events"),
-                (
-                    false,
-                    "http://a: the journal is 80 % full: cores don't keep up, or Ingestors are paused or held"
-                ),
-                (
-                    false,
-                    "http://a: the cluster has 70 of at most 50 Observations: events wait; `kubectl get ingestors -A` shows whose, and their conditions what to do"
-                ),
-            ]
-        );
+        let now = 1_000_000 - 86_400;
+        let findings = judge_metrics("a", text, now, Duration::from_hours(48));
+        let expected = [
+            Finding::failed("a: the certificate for its peers expires in 1.0 days: renew it"),
+            Finding::passed("a: the journal accepts events"),
+            Finding::failed(
+                "a: the journal is 80 % full: cores don't keep up, or Ingestors are paused or held",
+            ),
+            Finding::failed(
+                "a: the cluster has 70 of at most 50 Observations: events wait; `kubectl get ingestors -A` shows whose, and their conditions what to do",
+            ),
+        ];
+        assert_eq!(findings, expected);
     }
 }

@@ -9,80 +9,56 @@ use command::cluster::{escape_query, list};
 use ops::kube::failure::Failure;
 
 /// Lists objects in the fleet's namespace that the Helm chart has made for these components, such as `gateway`.
-pub(super) async fn list_chart_objects<T>(
-    fleet_client: &FleetClient,
+pub(super) async fn list_chart_objects(
+    fleet: &FleetClient,
     collection: &str,
     components: &str,
-    parse: impl Fn(&Value) -> Option<T>,
-) -> Result<Vec<T>, Failure> {
-    let FleetClient { client, names } = fleet_client;
+) -> Result<Vec<Value>, Failure> {
     let (group, plural) = collection.rsplit_once('/').unwrap_or(("", collection));
-    let namespace = &names.namespace;
-    let selector = escape_query(&selector(components));
+    let (namespace, selector) = (fleet.namespace(), escape_query(&selector(components)));
     let path = format!("{group}/namespaces/{namespace}/{plural}?labelSelector={selector}");
-    list(client, plural, &path, parse).await
+    list(&fleet.client, plural, &path, |object| Some(object.clone())).await
 }
 
 /// Checks whether each Pod of cores and gateways runs, and by the current template.
-pub(super) async fn check_rollouts(fleet_client: &FleetClient) -> Vec<Finding> {
-    let cores = list_chart_objects(
-        fleet_client,
-        "/apis/apps/v1/deployments",
-        "core",
-        |object| Some(judge_workload("deployment", object, true)),
-    );
-    // The other checks still run for a user who may not read these objects.
-    let mut findings = cores.await.unwrap_or_default();
-    let gateways = list_chart_objects(
-        fleet_client,
-        "/apis/apps/v1/statefulsets",
-        "gateway",
-        |object| {
-            let revision = |name: &str| object.pointer(&format!("/status/{name}Revision"));
-            let is_new = revision("current") == revision("update");
-            Some(judge_workload("statefulset", object, is_new))
-        },
-    );
-    findings.extend(gateways.await.unwrap_or_default());
+pub(super) async fn check_rollouts(fleet: &FleetClient) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (kind, component) in [("deployment", "core"), ("statefulset", "gateway")] {
+        let listed = list_chart_objects(fleet, &format!("/apis/apps/v1/{kind}s"), component).await;
+        // The other checks still run for a user who may not read these objects.
+        let workloads = listed.unwrap_or_default();
+        findings.extend(workloads.iter().map(|object| judge_workload(kind, object)));
+    }
     findings
 }
 
-/// Checks whether the Pods of a workload run. `is_new` says for a `StatefulSet` whether all Pods have the current
-/// template.
-fn judge_workload(kind: &str, object: &Value, is_new: bool) -> Finding {
+/// Checks whether all Pods of a `deployment` or `statefulset` are ready and have its current template.
+fn judge_workload(kind: &str, object: &Value) -> Finding {
     let text = |path: &str| object.pointer(path).and_then(Value::as_str).unwrap_or("?");
     let count = |path: &str| object.pointer(path).and_then(Value::as_u64);
     let status = |name: &str| count(&format!("/status/{name}")).unwrap_or_default();
     let name = text("/metadata/name");
-    let containers = object.pointer("/spec/template/spec/containers");
-    let first = containers.and_then(|all| all.get(0));
-    let image = first
-        .and_then(|container| container.get("image"))
-        .and_then(Value::as_str);
-    let image = image.unwrap_or("?");
+    let image = text("/spec/template/spec/containers/0/image");
     let desired = count("/spec/replicas").unwrap_or(1);
     if desired == 0 {
         let why = format!("{kind} {name} has no Pods: kubectl scale {kind} {name} --replicas=1");
         return Finding::failed(why);
     }
-    let is_observed =
-        status("observedGeneration") >= count("/metadata/generation").unwrap_or_default();
-    // A Deployment counts those of its template, and all that are still there.
+    let is_observed = status("observedGeneration") >= count("/metadata/generation").unwrap_or(0);
     let is_updated = match kind {
+        // A Deployment counts the Pods of its template, and all that are still there.
         "deployment" => status("updatedReplicas") == desired && status("replicas") == desired,
-        _ => is_new,
+        _ => text("/status/currentRevision") == text("/status/updateRevision"),
     };
+    let is_current = is_observed && is_updated;
     let ready = status("readyReplicas");
+    let outdated = (!is_current).then_some(", some of them still with the old template");
     finding(
-        is_observed && is_updated && ready == desired,
+        is_current && ready == desired,
         format!("{kind} {name}: {ready} Pods run {image}"),
         format!(
             "{kind} {name}: {ready} of {desired} Pods are ready with {image}{}: kubectl describe pods shows the cause",
-            if is_observed && is_updated {
-                ""
-            } else {
-                ", some of them still with the old template"
-            }
+            outdated.unwrap_or_default()
         ),
     )
 }
@@ -102,25 +78,23 @@ mod tests {
                 "status": { "observedGeneration": 2, "updatedReplicas": updated, "readyReplicas": ready, "replicas": all },
             })
         };
-        let done = judge_workload("deployment", &workload(3, 3, 3), true);
-        assert_eq!(done.text, "deployment core: 3 Pods run a:2");
-        assert!(done.ok);
-        let crashing = judge_workload("deployment", &workload(1, 3, 4), true);
-        assert!(
-            !crashing.ok && crashing.text.contains("are ready with a:2"),
-            "{crashing:?}"
-        );
-        assert!(!judge_workload("deployment", &workload(3, 2, 3), true).ok);
-        assert!(judge_workload("statefulset", &workload(0, 3, 3), true).ok);
-        assert!(!judge_workload("statefulset", &workload(0, 3, 3), false).ok);
-        let mut none = workload(0, 0, 0);
-        none["spec"]["replicas"] = 0.into();
-        assert!(!judge_workload("statefulset", &none, true).ok);
-        let mut unseen = workload(3, 3, 3);
-        unseen["metadata"]["generation"] = 3.into();
-        assert!(
-            !judge_workload("deployment", &unseen, true).ok,
-            "the controller hasn't looked yet"
-        );
+        let done = judge_workload("deployment", &workload(3, 3, 3));
+        assert_eq!(done, Finding::passed("deployment core: 3 Pods run a:2"));
+        let Finding { ok, text } = judge_workload("deployment", &workload(1, 3, 4));
+        assert!(!ok && text.contains("are ready with a:2"), "{text}");
+        assert!(!judge_workload("deployment", &workload(3, 2, 3)).ok);
+        assert!(judge_workload("statefulset", &workload(0, 3, 3)).ok);
+        let mut empty = workload(0, 0, 0);
+        empty["spec"]["replicas"] = 0.into();
+        assert!(!judge_workload("statefulset", &empty).ok);
+        for (kind, part, field, value) in [
+            ("statefulset", "status", "updateRevision", json!("next")),
+            // The controller hasn't looked yet.
+            ("deployment", "metadata", "generation", json!(3)),
+        ] {
+            let mut object = workload(3, 3, 3);
+            object[part][field] = value;
+            assert!(!judge_workload(kind, &object).ok, "{field}");
+        }
     }
 }

@@ -12,7 +12,10 @@ use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::{Value, json};
 
 use api::{Ingestor, Observation, annotations::SOURCE_LABEL};
-use command::cluster::{self, escape_query, text_at};
+use command::{
+    Streams,
+    cluster::{self, escape_query, text_at},
+};
 use ops::kube::failure::Failure;
 
 /// Name of the Ingestor and of the Secret that a drill creates.
@@ -20,21 +23,17 @@ pub(super) const NAME: &str = "zen-fabric-drill";
 
 /// Annotation on a drill's Ingestor: id of the drill that created it.
 const RUN_ANNOTATION: &str = "zen.io/drill";
-/// Annotation on the Ingestor that a drill creates for its test events. Its value is a number that rises while the
-/// drill runs, by which other drills see that they must not remove the Ingestor.
+/// Annotation on a drill's Ingestor: a number that rises while the drill runs, so that others leave the Ingestor alone.
 const BEAT_ANNOTATION: &str = "zen.io/drill-beat";
 
-/// Interval at which a running drill raises the number in the annotation `zen.io/drill-beat` of its Ingestor.
 const BEAT_INTERVAL: Duration = Duration::from_secs(3);
-/// Time without a change of `zen.io/drill-beat` after which another drill takes this one for killed, and removes
-/// its Ingestor. Two changes may fail.
+/// Time without a beat after which another drill takes this one for killed. Two beats may fail.
 const STALE_AFTER: Duration = Duration::from_secs(10);
 
 /// Seconds after which an Observation of a drill's event expires, should nobody remove it.
 const OBSERVATION_TTL: u32 = 3_600;
 
-/// Longest wait until the gateways accept events for the Ingestor that `zen-fabric drill` creates, so that its test
-/// events have an endpoint of their own. Gateways know of the Ingestor at once, and of its Secret within 2 s.
+/// Longest wait until gateways serve the Ingestor. They know of it at once, and of its Secret within 2 s.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -60,40 +59,18 @@ pub(super) enum Error {
 
 /// The objects that one drill creates in a cluster: an Ingestor, a Secret and Observations.
 pub(super) struct Fixture {
-    client: Client,
-    namespace: String,
+    pub(super) client: Client,
+    pub(super) namespace: String,
     /// Random id of this drill, by which it recognizes the objects that it has created.
-    run_id: String,
-    secret: SecretString,
+    pub(super) run_id: String,
+    pub(super) secret: SecretString,
     /// Regions that may store the drill's events, the first by preference. Empty: only this cluster stores them.
-    regions: Vec<String>,
+    pub(super) regions: Vec<String>,
 }
 
 impl Fixture {
-    /// Creates the handle for the Ingestor, the Secret and the Observations of a drill's test events. Nothing is
-    /// created in the cluster yet.
-    pub(super) fn new(
-        client: Client,
-        namespace: &str,
-        run: &str,
-        secret: SecretString,
-        regions: Vec<String>,
-    ) -> Self {
-        Self {
-            client,
-            namespace: namespace.to_owned(),
-            run_id: run.to_owned(),
-            secret,
-            regions,
-        }
-    }
-
-    /// Creates the drill's Ingestor and returns its UID. Objects of an earlier drill that was killed are removed
-    /// first; `progress` reports that, since it takes a while.
-    pub(super) async fn create_ingestor(
-        &self,
-        progress: &mut (dyn FnMut(&str) + Send),
-    ) -> Result<String, Error> {
+    /// Creates the drill's Ingestor and returns its UID. Objects of an earlier drill that was killed are removed first.
+    pub(super) async fn create_ingestor(&self, streams: &mut Streams<'_>) -> Result<String, Error> {
         loop {
             let uri = self.ingestors_path();
             let object = self.object_name("ingestor");
@@ -101,49 +78,43 @@ impl Fixture {
             match cluster::create(&self.client, object, uri, &ingestor).await {
                 Ok(created) => return Ok(text_at(&created, "/metadata/uid").to_owned()),
                 Err(failure) if failure.cause.code() == Some(409) => {
-                    self.remove_stale(progress).await?;
+                    self.remove_stale(streams).await?;
                 }
                 Err(failure) => return Err(failure.into()),
             }
         }
     }
 
-    async fn remove_stale(&self, progress: &mut (dyn FnMut(&str) + Send)) -> Result<(), Error> {
+    /// Removes the objects of another drill, if its heartbeat has stopped. Fails if it still runs.
+    async fn remove_stale(&self, streams: &mut Streams<'_>) -> Result<(), Error> {
         let Some(before) = self.stored_ingestor().await? else {
             return Ok(());
         };
-        let namespace = || self.namespace.clone();
+        let namespace = self.namespace.clone();
         if run_id(&before).is_empty() {
-            let namespace = namespace();
             return Err(Error::Foreign { namespace });
         }
-        progress(&format!(
+        let mut report = |text: &str| drop(writeln!(streams.err, "{text}"));
+        report(&format!(
             "there is an Ingestor of another drill: looking for {STALE_AFTER:?} whether that one still lives"
         ));
         tokio::time::sleep(STALE_AFTER).await;
-        let same =
-            |now: &Value| (run_id(now), beat_count(now)) == (run_id(&before), beat_count(&before));
-        match self.stored_ingestor().await? {
-            None => Ok(()),
-            Some(now) if same(&now) => {
-                progress("it was killed: removing what it has left");
-                Ok(self.remove_all().await?)
-            }
-            Some(_) => {
-                let namespace = namespace();
-                Err(Error::Running { namespace })
-            }
+        let Some(after) = self.stored_ingestor().await? else {
+            return Ok(());
+        };
+        if run_id(&after) != run_id(&before) || beat_count(&after) != beat_count(&before) {
+            return Err(Error::Running { namespace });
         }
+        report("it was killed: removing what it has left");
+        Ok(self.remove_all().await?)
     }
 
-    /// Deletes the drill's Ingestor, so that [`Fixture::create_ingestor`] can create another.
     pub(super) async fn delete_ingestor(&self) -> Result<(), Failure> {
         let uri = format!("{}/{NAME}", self.ingestors_path());
         cluster::delete(&self.client, self.object_name("ingestor"), uri).await
     }
 
-    /// Creates the drill's Secret, and waits until the endpoint of its Ingestor accepts events. Returns the
-    /// endpoint's URL.
+    /// Creates the drill's Secret, and waits until its Ingestor's endpoint accepts events. Returns the URL.
     pub(super) async fn await_endpoint(&self) -> Result<String, Error> {
         let secret = json!({
             "apiVersion": "v1", "kind": "Secret",
@@ -164,24 +135,19 @@ impl Fixture {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
-        match tokio::time::timeout(READY_TIMEOUT, polling).await {
-            Ok(url) => url,
-            Err(_elapsed) => Err(Error::NotServed {
-                namespace: self.namespace.clone(),
-                why,
-            }),
-        }
+        let url = tokio::time::timeout(READY_TIMEOUT, polling).await;
+        let namespace = self.namespace.clone();
+        url.map_err(|_elapsed| Error::NotServed { namespace, why })?
     }
 
-    /// Raises the number in an annotation of the drill's Ingestor every 3 s, by which other drills see that this
-    /// one still runs. Returns when somebody has removed the Ingestor. After any other failure, the next update may
-    /// succeed.
+    /// Shows other drills that this one runs. Returns only when somebody has removed the Ingestor: after any other
+    /// failure, the next beat may succeed.
     pub(super) async fn heartbeat(&self) {
         let uri = format!("{}/{NAME}", self.ingestors_path());
         for number in 1_u64.. {
             tokio::time::sleep(BEAT_INTERVAL).await;
-            let body =
-                json!({ "metadata": { "annotations": { BEAT_ANNOTATION: number.to_string() } } });
+            let annotations = json!({ BEAT_ANNOTATION: number.to_string() });
+            let body = json!({ "metadata": { "annotations": annotations } });
             let object = self.object_name("ingestor");
             let patched = cluster::merge_patch(&self.client, object, uri.clone(), &body).await;
             if patched.is_err_and(|failure| failure.cause.code() == Some(404)) {
@@ -194,10 +160,8 @@ impl Fixture {
     pub(super) async fn list_observations(&self) -> Result<Vec<(String, String)>, Failure> {
         let parse = |object: &Value| {
             let id = object.pointer("/metadata/annotations/zen.io~1event-id")?;
-            Some((
-                text_at(object, "/metadata/uid").to_owned(),
-                id.as_str()?.to_owned(),
-            ))
+            let uid = text_at(object, "/metadata/uid");
+            Some((uid.to_owned(), id.as_str()?.to_owned()))
         };
         let object = self.object_name("observations of");
         cluster::list(&self.client, &object, &self.observations_path(), parse).await
@@ -247,7 +211,6 @@ impl Fixture {
         format!("/api/v1/namespaces/{}/secrets", self.namespace)
     }
 
-    /// Returns the API server's URL path for a list of the Observations of the drill's events.
     fn observations_path(&self) -> String {
         let collection = Observation::url_path(&(), Some(&self.namespace));
         format!("{collection}?labelSelector={}", escape_query(&selector()))
@@ -300,7 +263,7 @@ fn served_url(ingestor: &Value) -> Result<String, String> {
     let conditions = conditions.and_then(Value::as_array).into_iter().flatten();
     for wanted in ["Accepted", "Ready"] {
         let mut conditions = conditions.clone();
-        let Some(condition) = conditions.find(|one| text_at(one, "/type") == wanted) else {
+        let Some(condition) = conditions.find(|entry| text_at(entry, "/type") == wanted) else {
             return Err("no core has reported on it".to_owned());
         };
         if condition["status"] != "True" {
@@ -320,10 +283,8 @@ mod tests {
     #[test]
     fn unserved_ingestor_gives_reason() {
         let mut ingestor = json!({ "status": {} });
-        assert_eq!(
-            served_url(&ingestor).unwrap_err(),
-            "no core has reported on it"
-        );
+        let reason = served_url(&ingestor).unwrap_err();
+        assert_eq!(reason, "no core has reported on it");
         ingestor["status"] = json!({
             "endpoint": "http://a/hooks/b/c",
             "conditions": [

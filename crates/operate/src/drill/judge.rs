@@ -1,5 +1,4 @@
-//! Judges how a fleet did in a drill: computes figures of what senders saw, and compares them with limits. Does no
-//! I/O.
+//! Judges a drill: computes figures of what senders saw, and compares them with limits. Does no I/O.
 //!
 //! It knows nothing of what was done to the fleet: whatever disturbs one is judged alike.
 
@@ -14,35 +13,35 @@ use ops::samples::{Samples, Summary};
 /// Maximum number of events that a drill's report lists for one fault; all are counted.
 const MAX_LISTED: usize = 5;
 
-/// Times that divide a drill into the parts before, during and after the disturbance of the fleet, counted from the
-/// drill's start. Events that were sent before the first part (`calm`) are the warm-up: it only matters whether
-/// they were lost or stored twice.
+/// Times that divide a drill into the phases before, during and after the disturbance, counted from its start.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Timeline {
-    /// Time at which the measurement began, after a warm-up at whose end every event was accepted.
+    /// Of events that were sent before this, it only matters whether they were lost or stored twice.
     pub(super) warmed_up_at: Duration,
-    /// Time at which the drill began to disturb the fleet, that is, to evict a Pod or to drain the region.
     pub(super) disturbed_at: Duration,
-    /// Time at which the fleet had recovered from the disturbance. `None`: it didn't recover in time.
+    /// `None`: the fleet didn't recover in time.
     pub(super) recovered_at: Option<Duration>,
-    /// Time at which the drill stopped measuring, after the fleet had recovered or had failed to do so in time.
     pub(super) ended_at: Duration,
 }
 
-/// Limits for what senders may notice while `zen-fabric drill` evicts a Pod or drains a region on purpose. If one
-/// is exceeded, the fleet fails this test; `None`: no limit.
+impl Timeline {
+    pub(super) fn recovery_time(&self) -> Option<Duration> {
+        Some(self.recovered_at?.saturating_sub(self.disturbed_at))
+    }
+}
+
+/// Limits for what senders may notice in a drill; `None`: no limit.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Limits {
     /// Maximum number of requests that aren't accepted.
     pub(super) max_refused: Option<u64>,
     /// Longest time between two answers that accept an event.
     pub(super) max_gap: Option<Duration>,
-    /// Longest time that a test event may take from its request until its Observation is seen.
+    /// Longest time from a request until its Observation is seen.
     pub(super) max_wait: Option<Duration>,
 }
 
-/// Effects on senders in one part of a drill: before, during or after the disturbance of the fleet. Times are in
-/// milliseconds.
+/// Effects on senders in one phase of a drill. Times are in milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Figures {
@@ -68,12 +67,6 @@ pub(super) struct Verdict {
     pub(super) checks: Vec<Finding>,
 }
 
-impl Figures {
-    fn refusals(&self) -> u64 {
-        self.refused.values().sum()
-    }
-}
-
 impl Verdict {
     /// Returns whether the fleet has passed the drill: no event was lost or doubled, and every limit was kept.
     pub(super) fn passed(&self) -> bool {
@@ -87,14 +80,12 @@ impl Verdict {
 
 /// Judges how the fleet did in a drill, by the events that were recorded.
 pub(super) fn judge(ledger: &Ledger, timeline: &Timeline, limits: &Limits) -> Verdict {
-    let recovered_at = timeline.recovered_at.unwrap_or(timeline.ended_at);
     let phase = |from, to| figures(ledger.events(), from, to);
+    let (recovered_at, ended_at) = (timeline.recovered_at, timeline.ended_at);
     let mut verdict = Verdict {
         before: phase(timeline.warmed_up_at, timeline.disturbed_at),
-        during: phase(timeline.disturbed_at, recovered_at),
-        after: timeline
-            .recovered_at
-            .map(|recovered_at| phase(recovered_at, timeline.ended_at)),
+        during: phase(timeline.disturbed_at, recovered_at.unwrap_or(ended_at)),
+        after: recovered_at.map(|from| phase(from, ended_at)),
         checks: Vec::new(),
     };
     verdict.checks = vec![
@@ -107,8 +98,7 @@ pub(super) fn judge(ledger: &Ledger, timeline: &Timeline, limits: &Limits) -> Ve
     verdict
 }
 
-/// Measures what senders noticed in one part of a drill. The part has the events that were sent from `from` to before
-/// `to`. The longest time without an accepted event may have begun before `from`, but is counted only up to `to`.
+/// Measures what senders noticed of the events that were sent from `from` to before `to`.
 fn figures(events: &[Event], from: Duration, to: Duration) -> Figures {
     let mut figures = Figures::default();
     let (mut answer_times, mut observation_times) = (Samples::default(), Samples::default());
@@ -121,8 +111,8 @@ fn figures(events: &[Event], from: Duration, to: Duration) -> Figures {
         answer_times.extend(answer.map(|answer| millis(answer.at.saturating_sub(event.sent_at))));
         if event.accepted_at().is_some() {
             figures.accepted += 1;
-            let seen = event.observations.iter().map(|seen| seen.at).min();
-            observation_times.extend(seen.map(|at| millis(at.saturating_sub(event.sent_at))));
+            let seen_at = event.observations.values().min();
+            observation_times.extend(seen_at.map(|at| millis(at.saturating_sub(event.sent_at))));
         } else {
             let why = event.refusal().unwrap_or("no answer").to_owned();
             *figures.refused.entry(why).or_default() += 1;
@@ -134,6 +124,7 @@ fn figures(events: &[Event], from: Duration, to: Duration) -> Figures {
     figures
 }
 
+/// Returns the longest time without an accepted event. It may begin before `from`, and counts only up to `to`.
 fn longest_gap(events: &[Event], from: Duration, to: Duration) -> Option<Duration> {
     let mut accept_times: Vec<Duration> = events.iter().filter_map(Event::accepted_at).collect();
     accept_times.sort_unstable();
@@ -152,57 +143,46 @@ fn longest_gap(events: &[Event], from: Duration, to: Duration) -> Option<Duratio
 /// Checks that every accepted event has an Observation, also those of the warm-up, which no other figure counts.
 fn check_none_lost(events: &[Event], warmed_up_at: Duration) -> Finding {
     let accepted = events.iter().filter(|event| event.accepted_at().is_some());
-    let from_warm_up = accepted
-        .clone()
+    let count = accepted.clone().count();
+    if count == 0 {
+        return Finding::failed("no event was accepted, so it isn't known whether any is lost");
+    }
+    let total = match accepted
         .filter(|event| event.sent_at < warmed_up_at)
-        .count();
-    let lost = event_numbers(events, |event| {
-        event.accepted_at().is_some() && event.observations.is_empty()
-    });
-    let count = accepted.count();
-    let description = match from_warm_up {
+        .count()
+    {
         0 => format!("{count} accepted events"),
-        _ => format!("{count} accepted events ({from_warm_up} from the warm-up)"),
+        early => format!("{count} accepted events ({early} from the warm-up)"),
     };
+    let (lost, list) = count_and_list(events, Event::lacks_observation);
     finding(
-        lost.is_empty() && count > 0,
-        format!("each of the {description} has its Observation"),
-        if count == 0 {
-            "no event was accepted, so it isn't known whether any is lost".to_owned()
-        } else {
-            format!(
-                "{} of the {description} have no Observation: {}",
-                lost.len(),
-                list_events(&lost)
-            )
-        },
+        lost == 0,
+        format!("each of the {total} has its Observation"),
+        format!("{lost} of the {total} have no Observation: {list}"),
     )
 }
 
 fn check_none_doubled(events: &[Event]) -> Finding {
-    let doubled = event_numbers(events, |event| event.observations.len() > 1);
-    finding(
-        doubled.is_empty(),
-        "no event has two Observations",
-        format!(
-            "{} events have more than one Observation: {}",
-            doubled.len(),
-            list_events(&doubled)
-        ),
-    )
+    let (doubled, list) = count_and_list(events, |event| event.observations.len() > 1);
+    let problem = format!("{doubled} events have more than one Observation: {list}");
+    finding(doubled == 0, "no event has two Observations", problem)
 }
 
 fn check_refusals(verdict: &Verdict, limit: Option<u64>) -> Finding {
-    let count: u64 = verdict.phases().map(Figures::refusals).sum();
+    let refusals = verdict.phases().flat_map(|phase| phase.refused.values());
+    let count: u64 = refusals.sum();
     let sent: u64 = verdict.phases().map(|phase| phase.sent).sum();
     let text = if count == 0 {
         format!("all {sent} requests were accepted")
     } else {
         format!("{count} of {sent} requests were not accepted")
     };
-    let max = limit.unwrap_or_default();
-    let wrong = format!("{text}; at most {max} may be refused");
-    finding(limit.is_none_or(|limit| count <= limit), text, wrong)
+    match limit {
+        Some(max) if count > max => {
+            Finding::failed(format!("{text}; at most {max} may be refused"))
+        }
+        _ => Finding::passed(text),
+    }
 }
 
 fn check_longest_gap(verdict: &Verdict, limit: Option<Duration>) -> Finding {
@@ -217,39 +197,44 @@ fn check_longest_wait(verdict: &Verdict, limit: Option<Duration>) -> Finding {
     check_limit("the longest way to an Observation took", longest, limit)
 }
 
+/// Compares a time in milliseconds with its limit. `what` begins the sentence about it.
 fn check_limit(what: &str, measured: Option<f64>, limit: Option<Duration>) -> Finding {
     let Some(measured) = measured else {
         return Finding::failed(format!("{what} nothing that could be measured"));
     };
     let text = format!("{what} {}", format_millis(measured));
-    let max = limit.map(millis);
-    let wrong = format!(
-        "{text}; at most {} is allowed",
-        format_millis(max.unwrap_or(0.0))
-    );
-    finding(max.is_none_or(|max| measured <= max), text, wrong)
-}
-
-/// Returns the numbers of the drill's events for which `predicate` is true.
-fn event_numbers(events: &[Event], predicate: impl Fn(&Event) -> bool) -> Vec<usize> {
-    let all = events.iter().enumerate();
-    all.filter(|(_, event)| predicate(event))
-        .map(|(number, _)| number)
-        .collect()
-}
-
-fn list_events(numbers: &[usize]) -> String {
-    let first = numbers.iter().take(MAX_LISTED);
-    let mut text: Vec<String> = first.map(|number| format!("event {number}")).collect();
-    if numbers.len() > MAX_LISTED {
-        text.push("…".to_owned());
+    match limit {
+        Some(max) if measured > millis(max) => Finding::failed(format!(
+            "{text}; at most {} is allowed",
+            format_duration(max)
+        )),
+        _ => Finding::passed(text),
     }
-    text.join(", ")
 }
 
-/// Converts a duration to milliseconds.
+/// Counts the events that have a fault, and lists the first of them by their numbers.
+fn count_and_list(events: &[Event], has_fault: impl Fn(&Event) -> bool) -> (usize, String) {
+    let faulty = events
+        .iter()
+        .enumerate()
+        .filter(|(_, event)| has_fault(event));
+    let mut names: Vec<_> = faulty
+        .map(|(number, _)| format!("event {number}"))
+        .collect();
+    let count = names.len();
+    if count > MAX_LISTED {
+        names.truncate(MAX_LISTED);
+        names.push("…".to_owned());
+    }
+    (count, names.join(", "))
+}
+
 pub(super) fn millis(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1_000.0
+}
+
+pub(super) fn format_duration(duration: Duration) -> String {
+    format_millis(millis(duration))
 }
 
 /// Formats a time in milliseconds for people.
@@ -269,7 +254,7 @@ mod tests {
         Duration::from_millis(millis)
     }
 
-    const MARKS: Timeline = Timeline {
+    const TIMELINE: Timeline = Timeline {
         warmed_up_at: at(1_000),
         disturbed_at: at(2_000),
         recovered_at: Some(at(3_000)),
@@ -284,7 +269,7 @@ mod tests {
 
     /// Returns the record of a drill in which senders notice nothing. An event is sent each 100 ms, accepted 10 ms
     /// later, and has its Observation 30 ms after it was sent.
-    fn good() -> Ledger {
+    fn quiet_drill() -> Ledger {
         let mut ledger = Ledger::default();
         for sent in (0..4_000).step_by(100) {
             let number = ledger.record_request(at(sent));
@@ -294,15 +279,15 @@ mod tests {
         ledger
     }
 
-    fn wrong(verdict: &Verdict) -> Vec<&str> {
-        let wrong = verdict.checks.iter().filter(|check| !check.ok);
-        wrong.map(|check| check.text.as_str()).collect()
+    fn failures(verdict: &Verdict) -> Vec<&str> {
+        let failed = verdict.checks.iter().filter(|check| !check.ok);
+        failed.map(|check| check.text.as_str()).collect()
     }
 
     #[test]
     fn quiet_drill_passes() {
-        let verdict = judge(&good(), &MARKS, &STRICT);
-        assert_eq!(wrong(&verdict), Vec::<&str>::new());
+        let verdict = judge(&quiet_drill(), &TIMELINE, &STRICT);
+        assert_eq!(failures(&verdict), Vec::<&str>::new());
         assert!(verdict.passed());
         let during = &verdict.during;
         assert_eq!((during.sent, during.accepted), (10, 10));
@@ -310,26 +295,20 @@ mod tests {
         assert_eq!(during.longest_gap, Some(100.0));
         let waits = during.to_observation.unwrap();
         assert_eq!((waits.count, waits.p50, waits.max), (10, 30.0, 30.0));
-        let text = verdict.checks.iter().map(|check| &*check.text);
-        let text: Vec<_> = text.filter(|text| text.contains("accepted")).collect();
-        assert_eq!(
-            text[..2],
-            [
-                "each of the 40 accepted events (10 from the warm-up) has its Observation",
-                "all 30 requests were accepted",
-            ]
-        );
+        let none_lost = "each of the 40 accepted events (10 from the warm-up) has its Observation";
+        assert_eq!(verdict.checks[0].text, none_lost);
+        assert_eq!(verdict.checks[2].text, "all 30 requests were accepted");
     }
 
     #[test]
     fn loss_and_double_in_warm_up_are_named() {
-        let mut ledger = good();
+        let mut ledger = quiet_drill();
         ledger.record_observation(3, "another", at(900));
         let number = ledger.record_request(at(3_990));
         ledger.record_answer(number, at(3_995), None);
-        let verdict = judge(&ledger, &MARKS, &STRICT);
+        let verdict = judge(&ledger, &TIMELINE, &STRICT);
         assert_eq!(
-            wrong(&verdict),
+            failures(&verdict),
             [
                 "1 of the 41 accepted events (10 from the warm-up) have no Observation: event 40",
                 "1 events have more than one Observation: event 3",
@@ -344,29 +323,25 @@ mod tests {
         for sent in (0..4_000).step_by(100) {
             let number = ledger.record_request(at(sent));
             if (2_100..2_900).contains(&sent) {
-                ledger.record_answer(
-                    number,
-                    at(sent + 700),
-                    Some("503 Service Unavailable".into()),
-                );
+                ledger.record_answer(number, at(sent + 700), Some("503".into()));
             } else {
                 ledger.record_answer(number, at(sent + 10), None);
                 ledger.record_observation(number, &number.to_string(), at(sent + 400));
             }
         }
-        let verdict = judge(&ledger, &MARKS, &STRICT);
+        let verdict = judge(&ledger, &TIMELINE, &STRICT);
         assert_eq!(
-            wrong(&verdict),
+            failures(&verdict),
             [
                 "8 of 30 requests were not accepted; at most 0 may be refused",
                 "the longest gap between two accepted events was 900 ms; at most 500 ms is allowed",
                 "the longest way to an Observation took 400 ms; at most 300 ms is allowed",
             ]
         );
-        let refused = BTreeMap::from([("503 Service Unavailable".to_owned(), 8)]);
+        let refused = BTreeMap::from([("503".to_owned(), 8)]);
         assert_eq!(verdict.during.refused, refused);
         assert_eq!(verdict.during.slowest_answer, Some(700.0));
-        assert!(judge(&ledger, &MARKS, &Limits::default()).passed());
+        assert!(judge(&ledger, &TIMELINE, &Limits::default()).passed());
     }
 
     #[test]
@@ -381,7 +356,7 @@ mod tests {
         }
         let timeline = Timeline {
             recovered_at: None,
-            ..MARKS
+            ..TIMELINE
         };
         let verdict = judge(&ledger, &timeline, &Limits::default());
         assert_eq!(verdict.during.longest_gap, Some(2_100.0));
@@ -391,8 +366,8 @@ mod tests {
 
     #[test]
     fn drill_without_events_fails() {
-        let verdict = judge(&Ledger::default(), &MARKS, &Limits::default());
+        let verdict = judge(&Ledger::default(), &TIMELINE, &Limits::default());
         assert!(!verdict.passed());
-        assert!(wrong(&verdict)[0].starts_with("no event was accepted"));
+        assert!(failures(&verdict)[0].starts_with("no event was accepted"));
     }
 }

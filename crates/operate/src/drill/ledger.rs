@@ -2,7 +2,7 @@
 //!
 //! Times count from the drill's beginning, by one clock.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 /// Record of every event that a drill has sent, by its number from 0.
 #[derive(Clone, Debug, Default)]
@@ -14,11 +14,10 @@ pub(super) struct Ledger {
 pub(super) struct Event {
     pub(super) sent_at: Duration,
     pub(super) answer: Option<Answer>,
-    /// Observations that were made of the event: one, if all is well.
-    pub(super) observations: Vec<SeenObservation>,
+    /// Time at which each Observation of the event was first seen, by its UID: one, if all is well.
+    pub(super) observations: BTreeMap<Box<str>, Duration>,
 }
 
-/// The fleet's answer to one of the test events that a drill sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Answer {
     pub(super) at: Duration,
@@ -26,15 +25,7 @@ pub(super) struct Answer {
     pub(super) refusal: Option<String>,
 }
 
-/// An Observation of one of the drill's events, and the time at which it was first seen.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct SeenObservation {
-    pub(super) uid: Box<str>,
-    pub(super) at: Duration,
-}
-
-/// Longest time for which an event may be without an answer before it counts as not accepted: an answer takes
-/// milliseconds.
+/// Time without an answer after which an event counts as not accepted: an answer takes milliseconds.
 const ANSWER_GRACE: Duration = Duration::from_secs(1);
 
 impl Event {
@@ -44,6 +35,11 @@ impl Event {
         answer.refusal.is_none().then_some(answer.at)
     }
 
+    /// Returns whether the event was accepted, and no Observation of it was seen yet.
+    pub(super) fn lacks_observation(&self) -> bool {
+        self.accepted_at().is_some() && self.observations.is_empty()
+    }
+
     /// Returns why the event was refused, if it was.
     pub(super) fn refusal(&self) -> Option<&str> {
         self.answer.as_ref()?.refusal.as_deref()
@@ -51,12 +47,12 @@ impl Event {
 }
 
 impl Ledger {
-    /// Records one of the drill's events that is about to be sent, and returns its number.
+    /// Records an event that is about to be sent, and returns its number.
     pub(super) fn record_request(&mut self, now: Duration) -> usize {
         self.events.push(Event {
             sent_at: now,
             answer: None,
-            observations: Vec::new(),
+            observations: BTreeMap::new(),
         });
         self.events.len() - 1
     }
@@ -68,31 +64,15 @@ impl Ledger {
         }
     }
 
-    /// Records that an Observation of the test event with this number was seen. Watches may report the same
-    /// Observation many times; only the first time counts.
+    /// Records an Observation of the event with this number. Watches may repeat it; only the first time counts.
     pub(super) fn record_observation(&mut self, number: usize, uid: &str, now: Duration) {
-        if let Some(event) = self.events.get_mut(number)
-            && event.observations.iter().all(|seen| *seen.uid != *uid)
-        {
-            let seen = SeenObservation {
-                uid: uid.into(),
-                at: now,
-            };
-            event.observations.push(seen);
+        if let Some(event) = self.events.get_mut(number) {
+            event.observations.entry(uid.into()).or_insert(now);
         }
     }
 
-    /// Returns all events of the drill, in the order in which they were sent.
     pub(super) fn events(&self) -> &[Event] {
         &self.events
-    }
-
-    /// Returns the number of the drill's accepted events that have no Observation yet.
-    pub(super) fn unobserved_count(&self) -> usize {
-        let events = self.events.iter();
-        events
-            .filter(|event| event.accepted_at().is_some() && event.observations.is_empty())
-            .count()
     }
 
     /// Returns the time since the fleet last refused one of the drill's events, or since the first event if it has
@@ -123,29 +103,21 @@ mod tests {
         let mut ledger = Ledger::default();
         let number = ledger.record_request(at(1));
         ledger.record_answer(number, at(2), None);
-        assert_eq!(ledger.unobserved_count(), 1);
+        assert!(ledger.events()[number].lacks_observation());
         ledger.record_observation(number, "a", at(3));
         ledger.record_observation(number, "a", at(9));
         ledger.record_observation(7, "b", at(9));
-        assert_eq!(ledger.unobserved_count(), 0);
         let [event] = ledger.events() else {
             panic!("one event was sent");
         };
-        let seen = SeenObservation {
-            uid: "a".into(),
-            at: at(3),
-        };
-        assert_eq!(event.observations, [seen]);
+        assert!(!event.lacks_observation());
+        assert_eq!(event.observations, [("a".into(), at(3))].into());
     }
 
     #[test]
     fn measures_time_since_last_refusal() {
         let mut ledger = Ledger::default();
-        assert_eq!(
-            ledger.time_since_refusal(at(500)),
-            Duration::ZERO,
-            "nothing was sent"
-        );
+        assert_eq!(ledger.time_since_refusal(at(500)), Duration::ZERO);
         for sent in [1_000, 2_000, 3_000] {
             let number = ledger.record_request(at(sent));
             ledger.record_answer(number, at(sent + 10), None);
@@ -154,11 +126,8 @@ mod tests {
         ledger.record_answer(1, at(2_010), Some("503".to_owned()));
         assert_eq!(ledger.time_since_refusal(at(4_000)), at(1_990));
         ledger.record_request(at(4_000));
-        assert_eq!(
-            ledger.time_since_refusal(at(4_500)),
-            at(2_490),
-            "it may still be answered"
-        );
+        // It may still be answered.
+        assert_eq!(ledger.time_since_refusal(at(4_500)), at(2_490));
         assert_eq!(ledger.time_since_refusal(at(5_500)), Duration::ZERO);
     }
 }

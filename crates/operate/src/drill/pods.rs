@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use kube::Client;
 use serde_json::{Value, json};
 
 use crate::{
@@ -24,12 +23,11 @@ const GATEWAY_SELECTOR: &str =
 /// Longest time that the leader gets to renew its Lease, which it does every 2 s.
 const LEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Longest time for which a drill repeats its request to evict a Pod while a `PodDisruptionBudget` forbids it. The
-/// budget may allow it soon, for example when another Pod that is just starting becomes ready.
+/// Longest time for which an eviction is repeated while a `PodDisruptionBudget` forbids it: a Pod may be just starting.
 const EVICTION_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Kind of the Pod that a drill evicts to find out what senders notice of it.
+/// Kind of the Pod that a drill evicts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// The core that leads the others.
@@ -62,39 +60,21 @@ pub(super) enum Error {
         "no gateway is Ready in {0}: they are found by the labels app.kubernetes.io/name=zen-fabric and app.kubernetes.io/component=gateway"
     )]
     NoGateway(String),
+    #[error("there is no Pod {0}/{1}, which the fleet names: only a fleet in Pods can be drilled")]
+    NoPod(String, String),
     #[error(
-        "there is no Pod {namespace}/{pod}, which the fleet names: only a fleet in Pods can be drilled"
+        "a disruption budget doesn't allow the eviction of {0}: `kubectl get poddisruptionbudgets` shows it"
     )]
-    NoPod { namespace: String, pod: String },
-    #[error(
-        "a disruption budget doesn't allow the eviction of {pod}: `kubectl get poddisruptionbudgets` shows it"
-    )]
-    Budget {
-        pod: String,
-        #[source]
-        source: Box<Failure>,
-    },
+    Budget(String, #[source] Box<Failure>),
     #[error("ask the API server")]
     Call(#[from] Failure),
     #[error(transparent)]
     Fleet(#[from] crate::fleet::Error),
 }
 
-impl Kind {
-    pub(super) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Leader => "leader",
-            Self::Core => "core",
-            Self::Gateway => "gateway",
-        }
-    }
-}
-
 /// The Pods of a fleet, one of which a drill evicts.
 pub(super) struct Pods<'a> {
-    pub(super) client: &'a Client,
-    pub(super) namespace: &'a str,
-    pub(super) fleet_client: &'a FleetClient,
+    pub(super) fleet: &'a FleetClient,
 }
 
 impl Pods<'_> {
@@ -103,7 +83,7 @@ impl Pods<'_> {
         &self,
         streams: &mut Streams<'_>,
     ) -> Result<Vec<String>, CommandFailure> {
-        let findings = check::check_fleet(self.fleet_client, LEASE_TIMEOUT, streams).await?;
+        let findings = check::check_fleet(self.fleet, LEASE_TIMEOUT, streams).await?;
         let failed = findings.into_iter().filter(|finding| !finding.ok);
         Ok(failed.map(|finding| finding.text).collect())
     }
@@ -117,18 +97,11 @@ impl Pods<'_> {
         if kind == Kind::Gateway {
             return self.choose_gateway().await;
         }
-        let fleet = self.fleet_client.read(streams).await?;
-        let leader = self
-            .fleet_client
-            .leader()
-            .await?
-            .map(|(holder, _)| holder.pod);
+        let fleet = self.fleet.read(streams).await?;
+        let leader = self.fleet.leader().await?.map(|(holder, _)| holder.pod);
         let name = choose_core(&fleet, kind, leader.as_ref()).ok_or(Error::OnlyLeader)?;
-        let Some(pod) = self.get_pod(&name.0).await? else {
-            let namespace = self.namespace.to_owned();
-            let pod = name.0.to_string();
-            return Err(Error::NoPod { namespace, pod });
-        };
+        let no_pod = || Error::NoPod(self.fleet.namespace().to_owned(), name.0.to_string());
+        let pod = self.get_pod(&name.0).await?.ok_or_else(no_pod)?;
         let grants = fleet.map.grants.iter();
         let owned = grants.filter(|(_, grant)| grant.owner.pod == name);
         Ok(Target {
@@ -142,8 +115,8 @@ impl Pods<'_> {
 
     async fn choose_gateway(&self) -> Result<Target, Error> {
         let mut ready = self.ready_gateways().await?;
-        let none = || Error::NoGateway(self.namespace.to_owned());
-        let (name, uid) = ready.pop_last().ok_or_else(none)?;
+        let no_gateway = || Error::NoGateway(self.fleet.namespace().to_owned());
+        let (name, uid) = ready.pop_last().ok_or_else(no_gateway)?;
         Ok(Target {
             kind: Kind::Gateway,
             name,
@@ -156,27 +129,24 @@ impl Pods<'_> {
     /// Returns the name and UID of each gateway that is Ready and not ending.
     async fn ready_gateways(&self) -> Result<BTreeSet<(String, String)>, Failure> {
         let ready = |pod: &Value| is_ready(pod).then(|| (name(pod), uid(pod)));
-        let object = format!("pods {}/{GATEWAY_SELECTOR}", self.namespace);
-        let uri = format!(
-            "{}?labelSelector={}",
-            self.collection_path(),
-            escape_query(GATEWAY_SELECTOR)
-        );
-        match cluster::list(self.client, &object, &uri, ready).await {
+        let object = format!("pods {}/{GATEWAY_SELECTOR}", self.fleet.namespace());
+        let selector = escape_query(GATEWAY_SELECTOR);
+        let uri = format!("{}?labelSelector={selector}", self.collection_path());
+        match cluster::list(&self.fleet.client, &object, &uri, ready).await {
             // An API without Pods, such as that of `dev`.
             Err(failure) if failure.cause.code() == Some(404) => Ok(BTreeSet::new()),
-            found => Ok(found?.into_iter().collect()),
+            listed => Ok(listed?.into_iter().collect()),
         }
     }
 
     async fn get_pod(&self, pod: &str) -> Result<Option<Value>, Failure> {
-        let object = format!("pod {}/{pod}", self.namespace);
+        let object = format!("pod {}/{pod}", self.fleet.namespace());
         let uri = format!("{}/{pod}", self.collection_path());
-        cluster::get_optional(self.client, object, uri).await
+        cluster::get_optional(&self.fleet.client, object, uri).await
     }
 
     fn collection_path(&self) -> String {
-        format!("/api/v1/namespaces/{}/pods", self.namespace)
+        format!("/api/v1/namespaces/{}/pods", self.fleet.namespace())
     }
 
     /// Requests the eviction of a Pod, which a `PodDisruptionBudget` may refuse; with `dry_run` nothing is evicted.
@@ -184,13 +154,13 @@ impl Pods<'_> {
         let pod = &target.name;
         let body = json!({
             "apiVersion": "policy/v1", "kind": "Eviction",
-            "metadata": { "name": pod, "namespace": self.namespace },
+            "metadata": { "name": pod, "namespace": self.fleet.namespace() },
             "deleteOptions": { "preconditions": { "uid": target.uid } },
         });
         let query = if dry_run { "?dryRun=All" } else { "" };
         let uri = format!("{}/{pod}/eviction{query}", self.collection_path());
-        let object = format!("eviction {}/{pod}", self.namespace);
-        let created = cluster::create(self.client, object, uri, &body).await;
+        let object = format!("eviction {}/{pod}", self.fleet.namespace());
+        let created = cluster::create(&self.fleet.client, object, uri, &body).await;
         created.map(drop)
     }
 
@@ -220,7 +190,7 @@ impl Pods<'_> {
         outcome.map_err(|failure| eviction_error(target, failure))
     }
 
-    /// Returns descriptions of what the fleet still lacks after the eviction. If there are none, it has recovered.
+    /// Returns what is still wrong after the eviction; nothing if the fleet has recovered.
     pub(super) async fn recovery_problems(
         &self,
         target: &Target,
@@ -233,7 +203,7 @@ impl Pods<'_> {
         let (what, ready) = match target.kind {
             Kind::Gateway => ("gateways are Ready", self.ready_gateways().await?.len()),
             Kind::Leader | Kind::Core => {
-                let fleet = self.fleet_client.read(streams).await?;
+                let fleet = self.fleet.read(streams).await?;
                 ("cores are active", active_cores(&fleet).count())
             }
         };
@@ -247,10 +217,7 @@ impl Pods<'_> {
 
 fn eviction_error(target: &Target, failure: Failure) -> Error {
     if failure.cause.code() == Some(429) {
-        return Error::Budget {
-            pod: target.name.clone(),
-            source: Box::new(failure),
-        };
+        return Error::Budget(target.name.clone(), Box::new(failure));
     }
     Error::Call(failure)
 }
@@ -263,8 +230,7 @@ fn active_cores(fleet: &Fleet) -> impl Iterator<Item = &PodName> {
         .map(|(pod, _)| pod)
 }
 
-/// Returns the Pod of the core that the drill evicts. That is the leader for `Kind::Leader`, and otherwise the core
-/// with the most buckets that doesn't lead.
+/// Returns the leader's Pod for `Kind::Leader`, and otherwise that of the other core with the most buckets.
 fn choose_core(fleet: &Fleet, kind: Kind, leader: Option<&PodName>) -> Option<PodName> {
     if kind == Kind::Leader {
         return leader.cloned();
@@ -288,10 +254,10 @@ fn uid(pod: &Value) -> String {
 /// Returns whether a Pod is Ready and not ending.
 fn is_ready(pod: &Value) -> bool {
     let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
-    let mut conditions = conditions.into_iter().flatten();
-    let ready = conditions
-        .any(|condition| text_at(condition, "/type") == "Ready" && condition["status"] == "True");
-    ready && pod.pointer("/metadata/deletionTimestamp").is_none()
+    let says_ready =
+        |entry: &Value| text_at(entry, "/type") == "Ready" && entry["status"] == "True";
+    let is_terminating = pod.pointer("/metadata/deletionTimestamp").is_some();
+    !is_terminating && conditions.into_iter().flatten().any(says_ready)
 }
 
 #[cfg(test)]

@@ -2,34 +2,23 @@
 //!
 //! The drill makes its Ingestor in both regions, and looks in both for its Observations.
 
-use std::{cell::Cell, path::Path, str::FromStr, time::Duration};
-
-use http::Uri;
-use kube::Client;
+use std::{cell::Cell, str::FromStr, time::Duration};
 
 use super::{
     Drill, POLL_INTERVAL,
     fixture::Fixture,
-    judge::{Timeline, format_millis, judge, millis},
-    progress,
+    judge::{Timeline, format_duration},
     report::Report,
     traffic::Traffic,
 };
-use crate::{
-    check::{Finding, finding},
-    fleet::FleetClient,
-    http::Client as Http,
-    region::DrainMarker,
-};
-use base::time::{Clock as _, SystemClock};
+use crate::{check::Finding, region::DrainMarker};
 use command::{Failure, Streams};
 use ops::{
     kube::{client, failure::Failure as ApiFailure},
     shutdown::Signals,
 };
 
-/// Index of the region that is drained, in every array with an entry for each of the two regions. The region that
-/// takes over has the index `OTHER`.
+/// Indexes of the fixtures: in the region that is drained, and in the one that takes over.
 const HOME: usize = 0;
 const OTHER: usize = 1;
 
@@ -67,40 +56,38 @@ impl FromStr for RegionNames {
     }
 }
 
-/// A drill that drains one region, so that another takes over its events. The arrays have one entry for each of the
-/// two regions: the drained one is at [`HOME`], the other one at [`OTHER`].
+/// A drill that drains one region, so that another takes over its events.
 struct Region<'a> {
     drill: &'a Drill<'a>,
     names: &'a RegionNames,
-    clusters: [Client; 2],
     fixtures: [Fixture; 2],
-    drain: Drain,
+    drain: Drain<'a>,
 }
 
 /// Drain of a region that a drill has begun, and that it must end again, even after an error or a signal.
-struct Drain {
-    marker: DrainMarker,
-    /// True if this drill must still end the drain of the region. That is also so if nobody knows whether the drain has
-    /// begun, for example after a broken connection.
+struct Drain<'a> {
+    marker: DrainMarker<'a>,
+    /// True if this drill has begun the drain, or may have: after a broken connection, nobody knows.
     must_undrain: Cell<bool>,
 }
 
 /// Runs a drill that drains the region of this fleet, or with `--dry-run` only says what it would do.
 pub(super) async fn run(
     drill: &Drill<'_>,
-    fleet_client: &FleetClient,
-    http: Http,
+
     streams: &mut Streams<'_>,
 ) -> Result<Option<Report>, Failure> {
     let args = drill.args;
     let (Some(names), Some(path)) = (&args.regions, &args.other_kubeconfig) else {
         return Err(Error::Unnamed.into());
     };
-    let (client, marker) = (&fleet_client.client, DrainMarker::for_fleet(fleet_client));
+    let fleet = &drill.fleet_client;
+    let marker = DrainMarker { fleet };
     if marker.exists().await? {
         return Err(Error::Drained(names.home.clone()).into());
     }
-    let other = connect_other(path).await?;
+    let (other, _) = client::from_kubeconfig(path).await?;
+    other.apiserver_version().await?;
     let summary = format!(
         "The fleet of region {} is healthy, and the API server of {} answers",
         names.home, names.other
@@ -109,13 +96,12 @@ pub(super) async fn run(
         writeln!(streams.out, "{summary}. {} would be drained.", names.home)?;
         return Ok(None);
     }
-    progress(streams, &summary)?;
+    writeln!(streams.err, "{summary}")?;
     let regions = [names.home.as_str(), names.other.as_str()];
     let region = Region {
         drill,
         names,
-        fixtures: [client, &other].map(|client| drill.fixture(client.clone(), &regions)),
-        clusters: [client.clone(), other],
+        fixtures: [&fleet.client, &other].map(|client| drill.fixture(client, &regions)),
         drain: Drain {
             marker,
             must_undrain: Cell::new(false),
@@ -123,21 +109,14 @@ pub(super) async fn run(
     };
     let mut signals = Signals::of_process()?;
     let outcome = tokio::select! {
-        outcome = region.run(http, streams) => outcome,
+        outcome = region.run(streams) => outcome,
         _ = signals.next() => Err(super::Error::Stopped.into()),
     };
-    region.clean(&mut signals, streams).await?;
+    region.clean_up(&mut signals, streams).await?;
     outcome.map(Some)
 }
 
-/// Connects to the API server of the region that takes over, and checks that it answers.
-async fn connect_other(kubeconfig: &Path) -> Result<Client, Failure> {
-    let (client, _) = client::from_kubeconfig(kubeconfig).await?;
-    client.apiserver_version().await?;
-    Ok(client)
-}
-
-impl Drain {
+impl Drain<'_> {
     /// Drains the region. Returns false if it was drained before, by somebody else.
     async fn begin(&self) -> Result<bool, ApiFailure> {
         // Set before the call: after a signal or a broken connection nobody knows whether the drain was made.
@@ -164,77 +143,70 @@ impl Drain {
 }
 
 impl Region<'_> {
-    async fn run(&self, http: Http, streams: &mut Streams<'_>) -> Result<Report, Failure> {
-        let at = SystemClock.now();
-        for fixture in &self.fixtures {
-            let mut report = |text: &str| drop(writeln!(streams.err, "{text}"));
-            fixture.create_ingestor(&mut report).await?;
-        }
+    async fn run(&self, streams: &mut Streams<'_>) -> Result<Report, Failure> {
         let [home, other] = &self.fixtures;
+        home.create_ingestor(streams).await?;
+        other.create_ingestor(streams).await?;
         tokio::select! {
-            report = self.measure(http, at.0, streams) => report,
+            report = self.measure(streams) => report,
             () = home.heartbeat() => Err(super::Error::Removed.into()),
             () = other.heartbeat() => Err(super::Error::Removed.into()),
         }
     }
 
-    async fn measure(
-        &self,
-        http: Http,
-        at: i64,
-        streams: &mut Streams<'_>,
-    ) -> Result<Report, Failure> {
-        let (drill, args, names) = (self.drill, self.drill.args, self.names);
-        let [home, other] = &self.fixtures;
+    /// Drains the region and ends the drain while events are sent, and reports what senders saw.
+    async fn measure(&self, streams: &mut Streams<'_>) -> Result<Report, Failure> {
+        let (drill, calm, fixtures) = (self.drill, self.drill.args.calm, &self.fixtures);
+        let RegionNames { home, other } = self.names.clone();
         // The other region must serve the endpoint first, or nobody could take over.
-        other.await_endpoint().await?;
-        let endpoint = drill.announce_endpoint(&home.await_endpoint().await?, streams)?;
-        let traffic = Traffic::new(http, drill.request_template(&endpoint), &drill.run_id);
-        traffic
-            .warm_up(&self.clusters, drill.events_namespace, args.rate)
-            .await?;
+        fixtures[OTHER].await_endpoint().await?;
+        let endpoint = fixtures[HOME].await_endpoint().await?;
+        let traffic = &drill.start_traffic(&endpoint, fixtures, streams).await?;
         if !traffic.has_arrived(HOME, Duration::ZERO) {
-            let (home, other) = (names.home.clone(), names.other.clone());
             return Err(Error::Elsewhere { home, other }.into());
         }
-        let calm = traffic.now();
-        tokio::time::sleep(args.calm).await;
+        let warmed_up_at = traffic.now();
+        tokio::time::sleep(calm).await;
 
-        let disturbed = traffic.now();
+        let drained_at = traffic.now();
         if !self.drain.begin().await? {
-            return Err(Error::Drained(names.home.clone()).into());
+            return Err(Error::Drained(home).into());
         }
-        progress(streams, &format!("{} is drained", names.home))?;
-        let away = self
-            .await_events(&traffic, OTHER, disturbed, streams)
-            .await?;
-        tokio::time::sleep(args.calm).await;
+        writeln!(streams.err, "{home} is drained")?;
+        let failover = self.await_events(traffic, OTHER, drained_at, streams);
+        let failover = failover.await?;
+        tokio::time::sleep(calm).await;
 
-        let undrained = traffic.now();
+        let undrained_at = traffic.now();
         self.drain.end().await?;
-        progress(streams, &format!("{} accepts events again", names.home))?;
-        let back = self
-            .await_events(&traffic, HOME, undrained, streams)
-            .await?;
-        let whole = back.filter(|_| away.is_some());
-        if whole.is_some() {
-            tokio::time::sleep(args.calm).await;
+        writeln!(streams.err, "{home} accepts events again")?;
+        let failback = self.await_events(traffic, HOME, undrained_at, streams);
+        let failback = failback.await?;
+        let recovered_at = failover.and(failback).map(|took| undrained_at + took);
+        if recovered_at.is_some() {
+            tokio::time::sleep(calm).await;
         }
+
         let timeline = Timeline {
-            warmed_up_at: calm,
-            disturbed_at: disturbed,
-            recovered_at: whole,
+            warmed_up_at,
+            disturbed_at: drained_at,
+            recovered_at,
             ended_at: traffic.now(),
         };
-        let found = [
-            self.arrival_finding(&names.other, "the drain", disturbed, away),
-            self.arrival_finding(&names.home, "its end", undrained, back),
+        let findings = vec![
+            self.arrival_finding(&other, "the drain", failover),
+            self.arrival_finding(&home, "its end", failback),
         ];
-        self.judge(&traffic, &timeline, found, &endpoint, at).await
+        let what = format!(
+            "The region {home} was drained, so that its events went to {other}, and took events again."
+        );
+        drill
+            .conclude(traffic, fixtures, &timeline, findings, what)
+            .await
     }
 
-    /// Waits until an event that the drill sent after `since` is stored in this region. Returns when that was.
-    /// `None`: no event came in time.
+    /// Waits until an event that was sent after `since` is stored in a region. Returns how long that took; `None` at
+    /// the timeout.
     async fn await_events(
         &self,
         traffic: &Traffic,
@@ -242,18 +214,14 @@ impl Region<'_> {
         since: Duration,
         streams: &mut Streams<'_>,
     ) -> Result<Option<Duration>, Failure> {
-        let name = if region == HOME {
-            &self.names.home
-        } else {
-            &self.names.other
-        };
+        let RegionNames { home, other } = self.names;
+        let name = if region == HOME { home } else { other };
         loop {
-            let now = traffic.now();
-            let waited = now.saturating_sub(since);
+            let waited = traffic.now().saturating_sub(since);
             if traffic.has_arrived(region, since) {
-                let took = format_millis(millis(waited));
-                progress(streams, &format!("events come to {name} after {took}"))?;
-                return Ok(Some(now));
+                let took = format_duration(waited);
+                writeln!(streams.err, "events come to {name} after {took}")?;
+                return Ok(Some(waited));
             }
             if waited >= self.drill.args.timeout {
                 return Ok(None);
@@ -262,63 +230,29 @@ impl Region<'_> {
         }
     }
 
-    /// Reports whether events came to `region` in time after the region was drained, or after the drain ended.
-    /// `what` names which of the two, `since` is its time, and `at` is the time at which the first event came
-    /// (`None`: none came in time).
-    fn arrival_finding(
-        &self,
-        region: &str,
-        what: &str,
-        since: Duration,
-        at: Option<Duration>,
-    ) -> Finding {
-        let took = at.map(|at| format_millis(millis(at.saturating_sub(since))));
-        let most = self.drill.args.timeout;
-        finding(
-            at.is_some(),
-            format!(
-                "events came to {region} {} after {what}",
-                took.unwrap_or_default()
-            ),
-            format!("no event came to {region} within {most:?} after {what}"),
-        )
-    }
-
-    async fn judge(
-        &self,
-        traffic: &Traffic,
-        timeline: &Timeline,
-        found: [Finding; 2],
-        endpoint: &Uri,
-        at: i64,
-    ) -> Result<Report, Failure> {
-        let (drill, names) = (self.drill, self.names);
-        let limits = drill.limits();
-        let most = limits.max_wait.unwrap_or(drill.args.timeout);
-        traffic.finish(most).await;
-        for fixture in &self.fixtures {
-            traffic.record_listed(&fixture.list_observations().await?);
+    /// Reports how long it `took` after a `step` of the drill until events came to `region`; `None`: none came.
+    fn arrival_finding(&self, region: &str, step: &str, took: Option<Duration>) -> Finding {
+        let timeout = self.drill.args.timeout;
+        match took.map(format_duration) {
+            Some(took) => Finding::passed(format!("events came to {region} {took} after {step}")),
+            None => Finding::failed(format!(
+                "no event came to {region} within {timeout:?} after {step}"
+            )),
         }
-        let mut verdict = judge(&traffic.ledger(), timeline, &limits);
-        verdict.checks.extend(found);
-        let after = timeline.recovered_at;
-        let after = after.map(|whole| whole.saturating_sub(timeline.disturbed_at));
-        let what = format!(
-            "The region {} was drained, so that its events went to {}, and took events again.",
-            names.home, names.other
-        );
-        drill.report(what, endpoint, at, after, verdict)
     }
 
-    /// Ends the drain of the region, and removes the objects that the drill has created, also after an error or a
-    /// signal.
-    async fn clean(&self, signals: &mut Signals, streams: &mut Streams<'_>) -> Result<(), Failure> {
+    /// Ends the drain, and removes the drill's objects.
+    async fn clean_up(
+        &self,
+        signals: &mut Signals,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
         if let Err(failure) = self.drain.end().await {
-            let text = format!(
+            writeln!(
+                streams.err,
                 "region {} is still drained; end that with `zen-fabric region undrain`: {failure}",
                 self.names.home
-            );
-            progress(streams, &text)?;
+            )?;
         }
         for fixture in &self.fixtures {
             super::clean_up(fixture, signals, streams).await?;
@@ -334,11 +268,10 @@ mod tests {
         atomic::{AtomicUsize, Ordering},
     };
 
-    use http::{Method, Request, Response};
-    use kube::client::Body;
     use tokio::sync::Notify;
 
     use super::*;
+    use crate::fleet::FleetClient;
 
     /// Answer of a simulated API server to the request that drains a region.
     #[derive(Clone, Copy, Debug)]
@@ -348,30 +281,27 @@ mod tests {
         Never,
     }
 
-    /// Simulates a drill that asks the API server to drain a region, and gets this answer. Returns how often the
-    /// drill then asks the API server to end the drain.
+    /// Returns how often a drill asks to end the drain, after its request to begin it got this answer.
     async fn undrain_requests(answer: Answer) -> usize {
         let (removed, asked) = (Arc::new(AtomicUsize::new(0)), Arc::new(Notify::new()));
         let (count, notify) = (Arc::clone(&removed), Arc::clone(&asked));
-        let service = tower::service_fn(move |request: Request<Body>| {
-            let is_end = request.method() == Method::DELETE;
+        let fleet = &FleetClient::simulated(move |method, _| {
+            let is_end = method == "DELETE";
             count.fetch_add(usize::from(is_end), Ordering::Relaxed);
             if matches!(answer, Answer::Never) {
                 notify.notify_one();
             }
             async move {
-                let code = match answer {
-                    _ if is_end => 200,
-                    Answer::Code(code) => code,
-                    Answer::Broken => return Err(std::io::Error::other("it broke")),
+                match answer {
+                    _ if is_end => Ok((200, "{}".to_owned())),
+                    Answer::Code(code) => Ok((code, "{}".to_owned())),
+                    Answer::Broken => Err(std::io::Error::other("it broke")),
                     Answer::Never => std::future::pending().await,
-                };
-                let response = Response::builder().status(code);
-                Ok(response.body(Body::from(b"{}".to_vec())).unwrap())
+                }
             }
         });
         let drain = Drain {
-            marker: DrainMarker::new(Client::new(service, "default"), "zen", "f"),
+            marker: DrainMarker { fleet },
             must_undrain: Cell::new(false),
         };
         tokio::select! {
@@ -399,11 +329,8 @@ mod tests {
 
     #[test]
     fn parses_exactly_two_regions() {
-        let names = RegionNames {
-            home: "eu".to_owned(),
-            other: "us".to_owned(),
-        };
-        assert_eq!("eu,us".parse(), Ok(names));
+        let RegionNames { home, other } = "eu,us".parse().unwrap();
+        assert_eq!([home, other], ["eu", "us"]);
         for wrong in ["eu", "eu,", ",us", "eu,eu", "eu,us,ap"] {
             assert!(wrong.parse::<RegionNames>().is_err(), "{wrong}");
         }

@@ -1,6 +1,6 @@
 //! Formats the report of a drill, as Markdown for people and as JSON for programs. Does no I/O.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 
 use serde::Serialize;
 
@@ -34,28 +34,19 @@ pub(super) struct Report {
 /// Current version of the report's format.
 pub(super) const VERSION: u32 = 1;
 
-impl Report {
-    /// Returns the report as Markdown, for people.
-    pub(super) fn markdown(&self) -> String {
-        let mut text = String::new();
-        // A String takes whatever is written to it.
-        match self.write(&mut text) {
-            Ok(()) | Err(fmt::Error) => text,
-        }
-    }
-
-    fn write(&self, text: &mut String) -> fmt::Result {
+/// Formats the report as Markdown.
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let outcome = if self.passed { "passed" } else { "FAILED" };
         let (fleet, what) = (escape_markdown(&self.fleet), escape_markdown(&self.what));
-        writeln!(text, "# Drill of {fleet}: {outcome}\n\n{what}\n")?;
+        writeln!(f, "# Drill of {fleet}: {outcome}\n\n{what}\n")?;
         for check in &self.verdict.checks {
             let sign = if check.ok { "ok" } else { "**WRONG**" };
-            writeln!(text, "- {sign}: {}", escape_markdown(&check.text))?;
+            writeln!(f, "- {sign}: {}", escape_markdown(&check.text))?;
         }
-        text.push('\n');
-        self.table(text)?;
+        write_table(&self.verdict, f)?;
         writeln!(
-            text,
+            f,
             "\n{} events a second went to {}, from {} on, by zen-fabric {}.",
             self.per_second,
             escape_markdown(&self.endpoint),
@@ -63,37 +54,38 @@ impl Report {
             escape_markdown(&self.build)
         )
     }
+}
 
-    fn table(&self, text: &mut String) -> fmt::Result {
-        let verdict = &self.verdict;
-        let mut phases = vec![("before", &verdict.before), ("during", &verdict.during)];
-        phases.extend(verdict.after.as_ref().map(|after| ("after", after)));
-        let names: Vec<&str> = phases.iter().map(|(name, _)| *name).collect();
-        writeln!(text, "| what senders saw | {} |", names.join(" | "))?;
-        writeln!(text, "|---|{}", "---:|".repeat(phases.len()))?;
-        for (name, cell) in ROWS {
-            let cells: Vec<String> = phases.iter().map(|(_, phase)| cell(phase)).collect();
-            writeln!(text, "| {name} | {} |", cells.join(" | "))?;
-        }
-        Ok(())
+fn write_table(verdict: &Verdict, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    let mut phases = vec![("before", &verdict.before), ("during", &verdict.during)];
+    phases.extend(verdict.after.as_ref().map(|after| ("after", after)));
+    let names: Vec<&str> = phases.iter().map(|(name, _)| *name).collect();
+    writeln!(f, "\n| what senders saw | {} |", names.join(" | "))?;
+    writeln!(f, "|---|{}", "---:|".repeat(phases.len()))?;
+    for (name, cell) in ROWS {
+        let cells: Vec<String> = phases.iter().map(|(_, phase)| cell(phase)).collect();
+        writeln!(f, "| {name} | {} |", cells.join(" | "))?;
     }
+    Ok(())
 }
 
 type Row = (&'static str, fn(&Figures) -> String);
 
 const ROWS: [Row; 7] = [
-    ("events sent", |part| part.sent.to_string()),
-    ("accepted", |part| part.accepted.to_string()),
+    ("events sent", |phase| phase.sent.to_string()),
+    ("accepted", |phase| phase.accepted.to_string()),
     ("not accepted", refusals_cell),
-    ("slowest answer", |part| millis_or_dash(part.slowest_answer)),
-    ("longest gap between accepted events", |part| {
-        millis_or_dash(part.longest_gap)
+    ("slowest answer", |phase| {
+        millis_or_dash(phase.slowest_answer)
     }),
-    ("until the Observation: half of the events", |part| {
-        millis_or_dash(part.to_observation.map(|summary| summary.p50))
+    ("longest gap between accepted events", |phase| {
+        millis_or_dash(phase.longest_gap)
     }),
-    ("until the Observation: the slowest", |part| {
-        millis_or_dash(part.to_observation.map(|summary| summary.max))
+    ("until the Observation: half of the events", |phase| {
+        millis_or_dash(phase.to_observation.map(|summary| summary.p50))
+    }),
+    ("until the Observation: the slowest", |phase| {
+        millis_or_dash(phase.to_observation.map(|summary| summary.max))
     }),
 ];
 
@@ -102,15 +94,12 @@ fn millis_or_dash(millis: Option<f64>) -> String {
 }
 
 fn refusals_cell(phase: &Figures) -> String {
-    let reasons = phase.refused.iter();
-    let reasons: Vec<String> = reasons
-        .map(|(why, count)| format!("{count} × {}", escape_markdown(why)))
-        .collect();
-    if reasons.is_empty() {
-        "0".to_owned()
-    } else {
-        reasons.join(", ")
+    if phase.refused.is_empty() {
+        return "0".to_owned();
     }
+    let describe = |(why, count): (&String, _)| format!("{count} × {}", escape_markdown(why));
+    let reasons: Vec<String> = phase.refused.iter().map(describe).collect();
+    reasons.join(", ")
 }
 
 /// Escapes text for Markdown, and puts it into one line.
@@ -169,7 +158,7 @@ mod tests {
     #[test]
     fn markdown_is_escaped() {
         assert_eq!(
-            report().markdown(),
+            report().to_string(),
             "\
 # Drill of zen-system/zen: FAILED
 

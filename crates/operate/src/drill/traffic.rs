@@ -1,5 +1,4 @@
-//! Sends a drill's events at a steady rate, and watches which Observations come of them, while the caller disturbs
-//! the fleet.
+//! Sends a drill's events at a steady rate, and watches which Observations come of them.
 
 use std::{
     collections::BTreeMap,
@@ -20,7 +19,10 @@ use kube::{
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::{fixture, ledger::Ledger};
+use super::{
+    fixture::{self, Fixture},
+    ledger::Ledger,
+};
 use crate::{
     http::{Client as Http, Error as NoAnswer},
     send::deliver::{self, Template},
@@ -36,8 +38,7 @@ use ops::kube::{client, waits::Waits};
 /// How long the drill waits for the answer to an event, as GitHub does.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the gateways may take, after the first of them, to accept events for the Ingestor that a drill creates for
-/// its test events.
+/// How long the gateways may take, after the first of them, to accept events for the drill's Ingestor.
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Length of the time without any refused event that must pass before the drill's measurement begins.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
@@ -45,24 +46,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
-    #[error("send an event to {url}: --url names another address, --ca a certificate to trust")]
-    Unreachable {
-        url: String,
-        #[source]
-        source: Box<NoAnswer>,
-    },
+    #[error("send an event to {0}: --url names another address, --ca a certificate to trust")]
+    Unreachable(String, #[source] Box<NoAnswer>),
     #[error(
         "{url} doesn't accept events: {why}. Is it the address of this fleet's gateways (--url)?"
     )]
     Refused { url: String, why: String },
     #[error(
-        "senders are refused before anything was done: in {WARM_UP_TIMEOUT:?} there were no {QUIET_PERIOD:?} in which every event was accepted; the last answer was {why}"
+        "senders are refused before anything was done: in {WARM_UP_TIMEOUT:?} there were no {QUIET_PERIOD:?} in which every event was accepted; the last answer was {0}"
     )]
-    NeverQuiet { why: String },
+    NeverQuiet(String),
     #[error(
-        "events are accepted, and no Observation was seen within {WARM_UP_TIMEOUT:?}{}", .why.as_ref().map(|why| format!(": {why}")).unwrap_or_default()
+        "events are accepted, and no Observation was seen within {WARM_UP_TIMEOUT:?}{}", .0.as_ref().map(|why| format!(": {why}")).unwrap_or_default()
     )]
-    NoObservation { why: Option<String> },
+    NoObservation(Option<String>),
 }
 
 /// Sends the test events of a drill and watches for their Observations. Both end when this is dropped.
@@ -79,8 +76,7 @@ struct Shared {
     run_id: String,
     started_at: Instant,
     ledger: Mutex<Ledger>,
-    /// For each cluster, by its index: the number of the newest event of the drill that has become an Observation
-    /// there.
+    /// Number of the newest event that has become an Observation, by the index of the cluster.
     newest_observed: Mutex<BTreeMap<usize, usize>>,
     /// Reason why the watch for Observations last broke off. `None`: it never did.
     watch_error: Mutex<Option<String>>,
@@ -93,8 +89,7 @@ impl Shared {
             .saturating_duration_since(self.started_at)
     }
 
-    /// Sends one event of the drill and records the outcome. Returns the status and text of the answer, or why
-    /// there was none.
+    /// Sends one event and records the outcome. Returns the status and text of the answer, or why there was none.
     async fn send(&self) -> Result<(StatusCode, String), Option<NoAnswer>> {
         let number = self.ledger.lock().record_request(self.now());
         let id = format!("{}-{number}", self.run_id);
@@ -135,14 +130,12 @@ impl Shared {
 
     fn record_observation(&self, event_id: &str, uid: &str) {
         if let Some(number) = self.event_number(event_id) {
-            self.ledger
-                .lock()
-                .record_observation(number, uid, self.now());
+            let mut ledger = self.ledger.lock();
+            ledger.record_observation(number, uid, self.now());
         }
     }
 
-    /// Records that one of the drill's events has become an Observation. `cluster` is the index of the Observation's
-    /// cluster: a drill that drains a region watches two, since another region takes over.
+    /// Records in which cluster an event has become an Observation: a drill of a region watches two.
     fn record_arrival(&self, cluster: usize, event_id: &str) {
         if let Some(number) = self.event_number(event_id) {
             let mut newest = self.newest_observed.lock();
@@ -186,8 +179,7 @@ impl Shared {
     }
 }
 
-/// Returns the kind of error for which an event got no answer, in the same words each time, so that errors can be
-/// counted.
+/// Describes why an event got no answer, in the same words each time, so that errors can be counted.
 fn error_kind(error: &NoAnswer) -> &'static str {
     match error {
         NoAnswer::Request { source, .. } if source.is_connect() => "no connection",
@@ -198,10 +190,8 @@ fn error_kind(error: &NoAnswer) -> &'static str {
 }
 
 impl Traffic {
-    /// Creates the sender of the test events by which a drill measures how a disturbance of the fleet affects
-    /// senders. It sends nothing yet; the events' ids will begin with `run_id`.
+    /// Creates the sender, which sends nothing yet. The events' ids will begin with `run_id`.
     pub(super) fn new(http: Http, template: Template, run_id: &str) -> Self {
-        let tasks = Tasks::new();
         Self {
             stop_sending: CancellationToken::new(),
             shared: Arc::new(Shared {
@@ -213,7 +203,7 @@ impl Traffic {
                 newest_observed: Mutex::default(),
                 watch_error: Mutex::default(),
             }),
-            tasks,
+            tasks: Tasks::new(),
         }
     }
 
@@ -222,15 +212,17 @@ impl Traffic {
         self.shared.now()
     }
 
+    pub(super) fn url(&self) -> String {
+        self.shared.template.uri.to_string()
+    }
+
     /// Returns a copy of the record of all events that the drill has sent so far.
     pub(super) fn ledger(&self) -> Ledger {
         self.shared.ledger.lock().clone()
     }
 
-    /// Sends one event of the drill after the other until one is accepted, so that a wrong address is reported at
-    /// once.
+    /// Sends one event after the other until one is accepted, so that a wrong address is reported at once.
     async fn send_until_accepted(&self) -> Result<(), Error> {
-        let url = || self.shared.template.uri.to_string();
         loop {
             let why = match self.shared.send().await {
                 Ok((status, _)) if status.is_success() => return Ok(()),
@@ -245,28 +237,21 @@ impl Traffic {
                     format!("{} {}", deliver::status_text(status), printable(&text))
                 }
                 Err(None) => format!("no answer within {ANSWER_TIMEOUT:?}"),
-                Err(Some(source)) => {
-                    return Err(Error::Unreachable {
-                        url: url(),
-                        source: Box::new(source),
-                    });
-                }
+                Err(Some(source)) => return Err(Error::Unreachable(self.url(), source.into())),
             };
-            return Err(Error::Refused { url: url(), why });
+            return Err(Error::Refused {
+                url: self.url(),
+                why,
+            });
         }
     }
 
-    /// Starts to send the drill's test events to the fleet, and to watch `clusters` for their Observations. Returns
-    /// when the fleet accepts every event, and Observations appear.
-    pub(super) async fn warm_up(
-        &self,
-        clusters: &[Client],
-        namespace: &str,
-        per_second: u32,
-    ) -> Result<(), Error> {
-        for (cluster, client) in clusters.iter().enumerate() {
+    /// Starts to send events, and to watch the clusters of `fixtures` for their Observations. Returns when the fleet
+    /// accepts every event, and Observations appear.
+    pub(super) async fn warm_up(&self, fixtures: &[Fixture], per_second: u32) -> Result<(), Error> {
+        for (cluster, fixture) in fixtures.iter().enumerate() {
             let (shared, stop) = (Arc::clone(&self.shared), self.tasks.token());
-            let watching = shared.watch(cluster, client.clone(), namespace.to_owned());
+            let watching = shared.watch(cluster, fixture.client.clone(), fixture.namespace.clone());
             self.tasks.spawn("observations", async move {
                 stop.run_until_cancelled(watching).await;
             });
@@ -281,10 +266,8 @@ impl Traffic {
         while self.now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
             let ledger = self.shared.ledger.lock();
-            let has_observation = ledger
-                .events()
-                .iter()
-                .any(|event| !event.observations.is_empty());
+            let mut events = ledger.events().iter();
+            let has_observation = events.any(|event| !event.observations.is_empty());
             if has_observation && ledger.time_since_refusal(self.now()) >= QUIET_PERIOD {
                 return Ok(());
             }
@@ -297,19 +280,13 @@ impl Traffic {
         let mut newest_first = ledger.events().iter().rev();
         match newest_first.find_map(|event| event.refusal()) {
             Some(why) if ledger.time_since_refusal(self.now()) < QUIET_PERIOD => {
-                Error::NeverQuiet {
-                    why: why.to_owned(),
-                }
+                Error::NeverQuiet(why.to_owned())
             }
-            Some(_) | None => {
-                let why = self.shared.watch_error.lock().clone();
-                Error::NoObservation { why }
-            }
+            Some(_) | None => Error::NoObservation(self.shared.watch_error.lock().clone()),
         }
     }
 
-    /// Returns whether a test event that was sent after `since`, a time since the drill's start, has become an
-    /// Observation in a cluster. `cluster` is the cluster's index in the list that [`Traffic::warm_up`] got.
+    /// Returns whether an event that was sent after `since` has become an Observation in the cluster with this index.
     pub(super) fn has_arrived(&self, cluster: usize, since: Duration) -> bool {
         let newest = self.shared.newest_observed.lock();
         let number = newest.get(&cluster).copied();
@@ -318,26 +295,29 @@ impl Traffic {
         event.is_some_and(|event| event.sent_at >= since)
     }
 
-    /// Stops sending the drill's events, and waits until every accepted one has its Observation, at most `max_wait`.
-    pub(super) async fn finish(&self, max_wait: Duration) {
+    /// Stops sending, waits at most `max_wait` until every accepted event has its Observation, and records them all.
+    pub(super) async fn finish(
+        &self,
+        fixtures: &[Fixture],
+        max_wait: Duration,
+    ) -> Result<(), Failure> {
         self.stop_sending.cancel();
         let deadline = self.now() + ANSWER_TIMEOUT + max_wait;
         while self.now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
             let ledger = self.shared.ledger.lock();
-            let all_answered = ledger.events().iter().all(|event| event.answer.is_some());
-            if all_answered && ledger.unobserved_count() == 0 {
-                return;
+            let mut events = ledger.events().iter();
+            if events.all(|event| event.answer.is_some() && !event.lacks_observation()) {
+                break;
             }
         }
-    }
-
-    /// Records the Observations of the drill's events. `observations` is the complete list, with the UID of each Observation and
-    /// the id of its event, since the watch may have missed some.
-    pub(super) fn record_listed(&self, observations: &[(String, String)]) {
-        for (uid, event_id) in observations {
-            self.shared.record_observation(event_id, uid);
+        // The watch may have missed some.
+        for fixture in fixtures {
+            for (uid, event_id) in fixture.list_observations().await? {
+                self.shared.record_observation(&event_id, &uid);
+            }
         }
+        Ok(())
     }
 }
 

@@ -10,18 +10,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kube::{Client, Resource as _};
 use serde_json::Value;
 
 use super::{DrainMarker, FleetFlags, gateways};
 use crate::{
     check,
-    fleet::{Error as FleetError, FleetClient},
+    fleet::{Error as FleetError, FleetClient, list_ingestors},
     replicas::duration,
 };
-use api::Ingestor;
 use base::time::{Clock as _, SystemClock};
-use command::{Environment, Exit, Failure, Streams, cluster};
+use command::{Environment, Exit, Failure, Streams};
 use ops::kube::failure::Failure as ApiFailure;
 
 /// Interval at which the command checks which events are left in the drained region.
@@ -32,8 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// after they came.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
-/// Shortest time after which the command can say that a region is empty: [`QUIET_PERIOD`], the 10 s without new or waiting
-/// events, and 5 s to see that a core leads the fleet. Without running cores, nobody would report waiting events.
+/// Shortest time in which a region can be found empty: [`QUIET_PERIOD`], and 5 s to see that a core leads the fleet.
 const MIN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Interval at which the command prints what it waits for while a region becomes empty.
@@ -56,21 +53,20 @@ pub(super) struct Args {
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error(
-        "after {waited:?} events still come here or wait here, of {}: those of Ingestors that are held wait until that ends, cores must run (zen-fabric check), and another region must take what comes (zen-fabric region status). The region stays drained, and this command can be repeated",
-        abbreviated(.left)
+        "after {0:?} events still come here or wait here, of {names}: those of Ingestors that are held wait until that ends, cores must run (zen-fabric check), and another region must take what comes (zen-fabric region status). The region stays drained, and this command can be repeated",
+        names = abbreviated(.1)
     )]
-    Left { waited: Duration, left: Vec<String> },
+    EventsLeft(Duration, Vec<String>),
     #[error(
-        "after {waited:?} it isn't known whether events are left here: {}. The region stays drained, and this command can be repeated",
-        .why.join("; ")
+        "after {0:?} it isn't known whether events are left here: {doubts}. The region stays drained, and this command can be repeated",
+        doubts = .1.join("; ")
     )]
-    Unknown { waited: Duration, why: Vec<String> },
+    Unknown(Duration, Vec<String>),
 }
 
 /// Result of the check whether events are left in a drained region.
-enum DrainProgress {
-    /// The drained region has processed all events of the Ingestors whose new events go to other regions. The list
-    /// has every Ingestor, also those whose events still come to this region.
+enum Progress {
+    /// No events are left of the Ingestors that other regions serve. The list has all Ingestors.
     Empty(Vec<IngestorEvents>),
     /// Events of these Ingestors still wait in the region, or new ones have come within the last 10 s.
     EventsLeft(Vec<String>),
@@ -78,7 +74,7 @@ enum DrainProgress {
     Unknown(Vec<String>),
 }
 
-impl DrainProgress {
+impl Progress {
     /// Returns a sentence about what the command waits for until the region is empty. `None`: it is empty.
     fn waiting_for(&self) -> Option<String> {
         match self {
@@ -106,7 +102,8 @@ pub(super) async fn run(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let region = Region::inspect(&args.flags, environment, streams).await?;
-    region.marker.create().await?;
+    let fleet = &region.fleet_client;
+    DrainMarker { fleet }.create().await?;
     writeln!(
         streams.out,
         "the region is drained: new events go to other regions if spec.placement allows it"
@@ -124,7 +121,6 @@ pub(super) async fn run(
     loop {
         let progress = region.check_progress(&mut counts, streams).await?;
         let now = SystemClock.instant();
-        let is_timed_out = now >= deadline;
         if now.saturating_duration_since(reported_at) >= PROGRESS_INTERVAL
             && let Some(text) = progress.waiting_for()
         {
@@ -132,46 +128,27 @@ pub(super) async fn run(
             reported_at = now;
         }
         match progress {
-            DrainProgress::Empty(ingestors) => {
+            Progress::Empty(ingestors) => {
                 print_summary(&ingestors, streams)?;
                 return Ok(Exit::Success);
             }
-            DrainProgress::EventsLeft(left) if is_timed_out => {
-                return Err(Error::Left {
-                    waited: timeout,
-                    left,
-                }
-                .into());
-            }
-            DrainProgress::Unknown(why) if is_timed_out => {
-                return Err(Error::Unknown {
-                    waited: timeout,
-                    why,
-                }
-                .into());
-            }
-            DrainProgress::EventsLeft(_) | DrainProgress::Unknown(_) => {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
+            _ if now < deadline => tokio::time::sleep(POLL_INTERVAL).await,
+            Progress::EventsLeft(names) => return Err(Error::EventsLeft(timeout, names).into()),
+            Progress::Unknown(doubts) => return Err(Error::Unknown(timeout, doubts).into()),
         }
     }
 }
 
-/// Prints that the drained region has finished all events of the Ingestors whose new events go to other regions.
-/// Also names the Ingestors whose events still come to the drained region, because no other region may store them.
+/// Prints that the region is empty, and names the Ingestors whose events no other region may store.
 fn print_summary(ingestors: &[IngestorEvents], streams: &mut Streams<'_>) -> Result<(), Failure> {
-    let (movable, pinned): (Vec<_>, Vec<_>) =
-        ingestors.iter().partition(|ingestor| ingestor.can_move);
+    let (movable, pinned): (Vec<_>, Vec<_>) = ingestors.iter().partition(|events| events.can_move);
     writeln!(
         streams.out,
         "no events are left of the {} Ingestors that other regions serve; `zen-fabric region undrain` ends the drain",
         movable.len()
     )?;
     if !pinned.is_empty() {
-        let names: Vec<_> = pinned
-            .into_iter()
-            .map(|ingestor| ingestor.name.clone())
-            .collect();
+        let names: Vec<_> = pinned.iter().map(|events| events.name.clone()).collect();
         writeln!(
             streams.out,
             "events of {} Ingestors still come here, since spec.placement gives them no other region, or too few for two copies: {}",
@@ -185,29 +162,27 @@ fn print_summary(ingestors: &[IngestorEvents], streams: &mut Streams<'_>) -> Res
 /// The region that is drained, and what was known of its fleet before the drain.
 struct Region {
     fleet_client: FleetClient,
-    marker: DrainMarker,
     /// Name of the drained region. `None`: neither its gateways nor its cores have told it.
     name: Option<Arc<str>>,
     /// Number of all regions, as far as is known.
     region_count: usize,
     /// True if no other region accepts events, so that they stay in this one.
     is_alone: bool,
-    /// True if the command can find out if cores run. Without running cores, an Ingestor's status doesn't show new
-    /// waiting events, because only cores write it.
+    /// True if the command may see whether cores run. Only they write the statuses that show waiting events.
     can_check_cores: bool,
 }
 
 impl Region {
+    /// Finds out what is known of the region before its drain. Fails if a drain could have no effect.
     async fn inspect(
         flags: &FleetFlags,
         environment: &Environment,
         streams: &mut Streams<'_>,
     ) -> Result<Self, Failure> {
         let fleet_client = flags.connect(environment).await?;
-        let marker = DrainMarker::for_fleet(&fleet_client);
         let fleet = match fleet_client.read(streams).await {
             // Without a fleet, no gateway would notice the drain.
-            Err(error @ FleetError::NoMap { .. }) => return Err(error.into()),
+            Err(error @ FleetError::NoMap(..)) => return Err(error.into()),
             // The marker can't be created if the API server doesn't answer.
             Err(FleetError::Call(failure)) if failure.cause.code().is_none() => {
                 return Err((*failure).into());
@@ -221,7 +196,7 @@ impl Region {
             writeln!(streams.err, "note: couldn't check whether cores run: {why}")?;
         }
         let can_check_cores = read_failure.is_none();
-        let known = gateways::known_regions(&marker.client, &marker.namespace).await?;
+        let known = gateways::known_regions(&fleet_client).await?;
         if known.is_none() {
             writeln!(
                 streams.err,
@@ -240,29 +215,29 @@ impl Region {
             is_alone: known.is_some_and(|known| !gateways::other_region_accepts(&known)),
             can_check_cores,
             fleet_client,
-            marker,
         })
     }
 
+    /// Checks once whether events are left in the region.
     async fn check_progress(
         &self,
         counts: &mut AcceptedCounts,
         streams: &mut Streams<'_>,
-    ) -> Result<DrainProgress, Failure> {
-        let client = &self.marker.client;
-        let ingestors =
-            match list_ingestor_events(client, self.name.as_deref(), self.region_count).await {
-                Ok(ingestors) => ingestors,
-                Err(failure) if is_transient(&failure) => {
-                    return Ok(DrainProgress::Unknown(vec![failure.to_string()]));
-                }
-                Err(failure) => return Err(failure.into()),
-            };
+    ) -> Result<Progress, Failure> {
+        let parse =
+            |object: &Value| ingestor_events(object, self.name.as_deref(), self.region_count);
+        let ingestors = match list_ingestors(&self.fleet_client.client, parse).await {
+            Ok(ingestors) => ingestors,
+            Err(failure) if is_transient(&failure) => {
+                return Ok(Progress::Unknown(vec![failure.to_string()]));
+            }
+            Err(failure) => return Err(failure.into()),
+        };
         let now = SystemClock.instant();
         counts.record(now, &ingestors);
         let undrained = counts.undrained_ingestors(now, &ingestors);
         if !undrained.is_empty() {
-            return Ok(DrainProgress::EventsLeft(undrained));
+            return Ok(Progress::EventsLeft(undrained));
         }
         let mut doubts = Vec::new();
         if self.can_check_cores {
@@ -270,25 +245,22 @@ impl Region {
             doubts.extend(stale.unwrap_or_else(|failure| Some(failure.in_one_line())));
         }
         let pinned_backlog = counts.pinned_backlog(now, &ingestors);
-        doubts.extend(gateways::reasons_to_doubt(&self.marker, pinned_backlog).await);
+        doubts.extend(gateways::reasons_to_doubt(&self.fleet_client, pinned_backlog).await);
         Ok(if doubts.is_empty() {
-            DrainProgress::Empty(ingestors)
+            Progress::Empty(ingestors)
         } else {
-            DrainProgress::Unknown(doubts)
+            Progress::Unknown(doubts)
         })
     }
 }
 
 /// Returns whether a failure of the API server may be over in a moment, as while it is upgraded.
 fn is_transient(failure: &ApiFailure) -> bool {
-    failure
-        .cause
-        .code()
-        .is_none_or(|code| code == 429 || code >= 500)
+    let code = failure.cause.code();
+    code.is_none_or(|code| code == 429 || code >= 500)
 }
 
-/// An Ingestor's numbers of accepted and of unfinished events, from its status, and whether other regions take its
-/// events while this one is drained.
+/// An Ingestor's numbers of accepted and of unfinished events, from its status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct IngestorEvents {
     /// Namespace and name of the Ingestor, as `namespace/name`.
@@ -299,18 +271,7 @@ struct IngestorEvents {
     backlog: i64,
 }
 
-async fn list_ingestor_events(
-    client: &Client,
-    own_region: Option<&str>,
-    region_count: usize,
-) -> Result<Vec<IngestorEvents>, ApiFailure> {
-    let path = Ingestor::url_path(&(), None);
-    let parse = |object: &Value| ingestor_events(object, own_region, region_count);
-    cluster::list(client, "ingestors of all namespaces", &path, parse).await
-}
-
-/// Reads from an Ingestor how many events it has, and whether other regions take them. `own_region` is the region of the
-/// cluster, if that is known, and `region_count` the number of all regions.
+/// Reads an Ingestor's numbers of events, and whether its placement lets events leave `own_region`.
 fn ingestor_events(
     object: &Value,
     own_region: Option<&str>,
@@ -326,19 +287,14 @@ fn ingestor_events(
         let Some(own_region) = own_region else {
             return listed.len() - 1;
         };
-        let other_regions = listed
-            .iter()
-            .filter(|region| region.as_str() != Some(own_region));
-        other_regions.count()
+        let is_other = |region: &&Value| region.as_str() != Some(own_region);
+        listed.iter().filter(is_other).count()
     });
     let copies = number("/spec/placement/copies").unwrap_or(1);
     let copies = usize::try_from(copies).unwrap_or(1).max(1);
+    let (namespace, name) = (text("/metadata/namespace")?, text("/metadata/name")?);
     Some(IngestorEvents {
-        name: format!(
-            "{}/{}",
-            text("/metadata/namespace")?,
-            text("/metadata/name")?
-        ),
+        name: format!("{namespace}/{name}"),
         can_move: other_regions.is_some_and(|other_regions| other_regions >= copies),
         accepted: number("/status/counters/accepted").unwrap_or(0),
         backlog: number("/status/backlog").unwrap_or(0),
@@ -347,12 +303,14 @@ fn ingestor_events(
 
 /// Number of events that each Ingestor had accepted at the last check, and since when that hasn't changed.
 #[derive(Debug, Default)]
-struct AcceptedCounts(BTreeMap<String, (i64, Instant)>);
+struct AcceptedCounts {
+    by_ingestor: BTreeMap<String, (i64, Instant)>,
+}
 
 impl AcceptedCounts {
     fn record(&mut self, now: Instant, ingestors: &[IngestorEvents]) {
         for ingestor in ingestors {
-            let entry = self.0.entry(ingestor.name.clone());
+            let entry = self.by_ingestor.entry(ingestor.name.clone());
             let (accepted, changed_at) = entry.or_insert((ingestor.accepted, now));
             if *accepted != ingestor.accepted {
                 (*accepted, *changed_at) = (ingestor.accepted, now);
@@ -362,16 +320,12 @@ impl AcceptedCounts {
 
     /// Returns whether an Ingestor has accepted nothing for [`QUIET_PERIOD`].
     fn is_quiet(&self, now: Instant, ingestor: &IngestorEvents) -> bool {
-        let changed_at = self
-            .0
-            .get(&ingestor.name)
-            .map(|(_, changed_at)| *changed_at);
-        changed_at
-            .is_some_and(|changed_at| now.saturating_duration_since(changed_at) >= QUIET_PERIOD)
+        let entry = self.by_ingestor.get(&ingestor.name);
+        let unchanged_for = entry.map(|(_, changed_at)| now.saturating_duration_since(*changed_at));
+        unchanged_for >= Some(QUIET_PERIOD)
     }
 
-    /// Returns the Ingestors whose events should go to other regions, but aren't all gone from this one: some still
-    /// wait here, or new ones have come within the last 10 s.
+    /// Returns the Ingestors whose events should go to other regions, but still wait or arrive here.
     fn undrained_ingestors(&self, now: Instant, ingestors: &[IngestorEvents]) -> Vec<String> {
         let movable = ingestors.iter().filter(|events| events.can_move);
         let undrained = movable.filter(|events| events.backlog > 0 || !self.is_quiet(now, events));
@@ -392,39 +346,26 @@ impl AcceptedCounts {
 
 #[cfg(test)]
 mod tests {
-    use std::io;
+    use std::{future::ready, io};
 
-    use http::{Request, Response};
-    use kube::client::Body;
     use serde_json::json;
 
     use super::*;
-    use wire::FleetNames;
 
-    /// A drained region without running cores is not called empty, even if no Ingestor's status shows waiting
-    /// events: only cores write these statuses.
+    /// No status shows waiting events here, but only cores would write them.
     #[tokio::test]
     async fn region_without_cores_is_not_empty() {
-        let object = json!({
-            "metadata": { "namespace": "team", "name": "a" },
-            "spec": { "placement": {} },
+        let fleet_client = FleetClient::simulated(|_, path| {
+            let code = if path.ends_with("/ingestors") {
+                200
+            } else {
+                404
+            };
+            let items = [manifest("a", json!({}))];
+            ready(Ok((code, json!({ "items": items }).to_string())))
         });
-        let listed = json!({ "items": [object] }).to_string();
-        let service = tower::service_fn(move |request: Request<Body>| {
-            let is_list = request.uri().path().ends_with("/ingestors");
-            let response = Response::builder().status(if is_list { 200 } else { 404 });
-            let response = response.body(Body::from(listed.clone().into_bytes()));
-            std::future::ready(Ok::<_, io::Error>(response.unwrap()))
-        });
-        let client = Client::new(service, "default");
-        let names = FleetNames {
-            namespace: "zen".into(),
-            release: "f".into(),
-            owned: false,
-        };
         let mut region = Region {
-            marker: DrainMarker::new(client.clone(), "zen", "f"),
-            fleet_client: FleetClient { client, names },
+            fleet_client,
             name: None,
             region_count: 2,
             is_alone: false,
@@ -432,33 +373,28 @@ mod tests {
         };
         let mut counts = AcceptedCounts::default();
         let before = SystemClock.instant().checked_sub(QUIET_PERIOD).unwrap();
-        counts.record(before, &[ingestor_events(&object, None, 2).unwrap()]);
+        counts.record(before, &[events("a", json!({}), 0, 0)]);
         let mut streams = Streams {
             input: &mut io::empty(),
             out: &mut io::sink(),
             told: Box::new(io::sink()),
             err: &mut io::sink(),
         };
-        let progress = region
-            .check_progress(&mut counts, &mut streams)
-            .await
-            .unwrap();
-        let text = progress.waiting_for().unwrap();
+        let progress = region.check_progress(&mut counts, &mut streams).await;
+        let text = progress.unwrap().waiting_for().unwrap();
         assert!(text.contains("the fleet has no leader"), "{text}");
         region.can_check_cores = false;
-        let progress = region
-            .check_progress(&mut counts, &mut streams)
-            .await
-            .unwrap();
-        assert!(matches!(progress, DrainProgress::Empty(_)));
+        let progress = region.check_progress(&mut counts, &mut streams).await;
+        assert!(matches!(progress, Ok(Progress::Empty(_))));
     }
 
-    fn one(name: &str, placement: Value, accepted: i64, backlog: i64) -> IngestorEvents {
-        let object = json!({
-            "metadata": { "namespace": "team", "name": name },
-            "spec": { "placement": placement },
-            "status": { "counters": { "accepted": accepted }, "backlog": backlog },
-        });
+    fn manifest(name: &str, placement: Value) -> Value {
+        json!({ "metadata": { "namespace": "team", "name": name }, "spec": { "placement": placement } })
+    }
+
+    fn events(name: &str, placement: Value, accepted: i64, backlog: i64) -> IngestorEvents {
+        let mut object = manifest(name, placement);
+        object["status"] = json!({ "counters": { "accepted": accepted }, "backlog": backlog });
         ingestor_events(&object, Some("eu"), 2).unwrap()
     }
 
@@ -468,30 +404,25 @@ mod tests {
         let mut counts = AcceptedCounts::default();
         let mut check_progress = |second: i64, accepted, backlog, staying| {
             let all = [
-                one("a", json!({ "regions": ["eu", "us"] }), accepted, backlog),
-                one("b", json!({ "regions": ["eu"] }), staying, 7),
+                events("a", json!({ "regions": ["eu", "us"] }), accepted, backlog),
+                events("b", json!({ "regions": ["eu"] }), staying, 7),
             ];
             let now = start + Duration::from_secs(second.unsigned_abs());
             counts.record(now, &all);
-            (
-                counts.undrained_ingestors(now, &all).is_empty(),
-                counts.pinned_backlog(now, &all),
-            )
+            let is_empty = counts.undrained_ingestors(now, &all).is_empty();
+            (is_empty, counts.pinned_backlog(now, &all))
         };
         assert_eq!(check_progress(0, 5, 0, 1), (false, None), "more may come");
         assert_eq!(check_progress(9, 6, 0, 1), (false, None));
         assert_eq!(check_progress(18, 6, 0, 1), (false, Some(7)));
         assert_eq!(check_progress(19, 6, 1, 2), (false, None));
-        assert_eq!(
-            check_progress(20, 6, 0, 3),
-            (true, None),
-            "b's events stay here"
-        );
+        // The events of b stay here.
+        assert_eq!(check_progress(20, 6, 0, 3), (true, None));
     }
 
     #[test]
     fn placement_decides_whether_events_move() {
-        let moves = |placement| one("a", placement, 0, 0).can_move;
+        let moves = |placement| events("a", placement, 0, 0).can_move;
         assert!(moves(json!({})));
         assert!(moves(json!({ "regions": ["eu", "us"] })));
         assert!(!moves(json!({ "regions": ["eu"] })));
@@ -501,15 +432,12 @@ mod tests {
         assert!(!moves(json!({ "regions": ["eu", "us"], "copies": 2 })));
         assert!(!moves(json!({ "copies": 2 })));
         assert!(moves(json!({ "regions": ["eu", "us", "ap"], "copies": 2 })));
-        let moves_with = |spec: Value, own| {
-            let object = json!({ "metadata": { "namespace": "a", "name": "b" }, "spec": spec });
-            ingestor_events(&object, own, usize::MAX).unwrap().can_move
-        };
-        assert!(!moves_with(json!({}), None));
-        assert!(!moves_with(
-            json!({ "placement": { "regions": ["eu"] } }),
-            None
-        ));
+        let moves_from_unknown_region =
+            |object| ingestor_events(&object, None, usize::MAX).unwrap().can_move;
+        let unplaced = json!({ "metadata": { "namespace": "a", "name": "b" } });
+        assert!(!moves_from_unknown_region(unplaced));
+        let pinned = manifest("a", json!({ "regions": ["eu"] }));
+        assert!(!moves_from_unknown_region(pinned));
         assert_eq!(abbreviated(&["a".into(), "b".into()]), "a, b");
         let many: Vec<_> = (0..7).map(|n| n.to_string()).collect();
         assert_eq!(abbreviated(&many), "0, 1, 2, 3, 4 and 2 more");

@@ -11,12 +11,10 @@ use kube::Client;
 use super::{DrainMarker, FleetFlags};
 use crate::{
     admin_pods::{self, AdminPod},
-    http as web, replicas,
+    fleet::FleetClient,
+    http as web, replicas, terminal,
 };
-use command::{
-    Environment, Exit, Failure, Streams,
-    output::{self, Format},
-};
+use command::{Environment, Exit, Failure, Streams, output::Format};
 use ops::{
     admin::{gateway::Status, regions::Region, token::URL_FILE},
     kube::failure::{Cause, Failure as ApiFailure, Verb},
@@ -53,33 +51,23 @@ enum Error {
         "the gateway {0} knows no regions: it runs without --regions, or its release is too old"
     )]
     NoRegions(String),
-    #[error("the gateway {gateway} answered {status}")]
-    Status {
-        gateway: String,
-        status: http::StatusCode,
-    },
-    #[error("read {}: does the gateway run?", path.display())]
-    Url {
-        path: PathBuf,
-        #[source]
-        source: std::io::Error,
-    },
+    #[error("the gateway {0} answered {1}")]
+    Status(String, http::StatusCode),
+    #[error("read {}: does the gateway run?", .0.display())]
+    Url(PathBuf, #[source] std::io::Error),
 }
 
-/// Regions that each gateway knows, by the gateway's name or URL. A gateway that was started without `--regions`
-/// knows none.
+/// Regions that each gateway knows, by its name or URL; none if it was started without `--regions`.
 pub(super) type KnownRegions = BTreeMap<String, Vec<Region>>;
 
-/// Prints which regions accept events, by the answer of each gateway. The exit code is that of success only if
-/// every gateway answers, and says that all regions accept events.
+/// Prints which regions accept events. Succeeds only if every gateway answers, and says that all regions do.
 pub(super) async fn status(
     args: &Args,
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let (known, failures) = if args.admin_url.is_empty() && args.data_dir.is_none() {
-        let cluster = args.flags.connect(environment).await?;
-        match ask_pods(&cluster.client, &cluster.names.namespace).await {
+        match ask_pods(&args.flags.connect(environment).await?).await {
             Err(Error::NoRegions(gateway)) => {
                 (KnownRegions::from([(gateway, Vec::new())]), Vec::new())
             }
@@ -99,15 +87,10 @@ pub(super) async fn status(
     Ok(Exit::of(all_accept && failures.is_empty()))
 }
 
-/// Returns the regions that the gateways of a cluster know; `None`: no gateway could be asked.
-///
-/// # Errors
-/// The gateways know no regions, so that they can't forward events.
-pub(super) async fn known_regions(
-    client: &Client,
-    namespace: &str,
-) -> Result<Option<KnownRegions>, Failure> {
-    match ask_pods(client, namespace).await {
+/// Returns the regions that the fleet's gateways know; `None`: no gateway could be asked. Fails if they know no
+/// regions, so that they can't forward events.
+pub(super) async fn known_regions(fleet: &FleetClient) -> Result<Option<KnownRegions>, Failure> {
+    match ask_pods(fleet).await {
         Ok((known, _)) => Ok(Some(known)),
         Err(error @ Error::NoRegions(_)) => Err(error.into()),
         // Outside of a cluster gateways are no Pods, and not everyone may ask them.
@@ -123,8 +106,8 @@ pub(super) fn other_region_accepts(known: &KnownRegions) -> bool {
 
 /// Returns the name that the gateways have for the region in which they run.
 pub(super) fn own_region(known: &KnownRegions) -> Option<Arc<str>> {
-    let mut own = known.values().flatten().filter(|region| region.own);
-    own.next().map(|region| region.name.as_str().into())
+    let mut regions = known.values().flatten().filter(|region| region.own);
+    regions.next().map(|region| region.name.as_str().into())
 }
 
 /// Returns the number of regions that the gateways know.
@@ -132,18 +115,17 @@ pub(super) fn region_count(known: &KnownRegions) -> usize {
     known.values().map(Vec::len).max().unwrap_or(0)
 }
 
-/// Returns reasons to doubt that the drained region is empty: a gateway still accepts events, or more than `pinned_backlog`
-/// events wait in the gateways. `pinned_backlog` is the number of waiting events of Ingestors that no other region serves;
-/// with `None`, waiting events aren't checked. Gateways that can't be asked are left out.
+/// Returns reasons to doubt that the drained region is empty: a gateway still accepts events, or more events wait than
+/// `pinned_backlog`, which no other region takes (`None`: unknown). Silent gateways are left out.
 pub(super) async fn reasons_to_doubt(
-    marker: &DrainMarker,
+    fleet: &FleetClient,
     pinned_backlog: Option<u64>,
 ) -> Vec<String> {
-    let gateways = admin_pods::list_running(&marker.client, &marker.namespace, "gateway").await;
+    let gateways = admin_pods::list_running(fleet, "gateway").await;
     let gateways = gateways.unwrap_or_default();
     let requests = gateways.iter().map(|gateway| async move {
-        let regions = ask_pod(&marker.client, gateway).await.unwrap_or_default();
-        let status = gateway.get_via_proxy(&marker.client, "/gateway").await.ok();
+        let regions = ask_pod(&fleet.client, gateway).await.unwrap_or_default();
+        let status = gateway.get_via_proxy(&fleet.client, "/gateway").await.ok();
         (gateway, regions, status)
     });
     let (mut doubts, mut waiting) = (Vec::new(), 0);
@@ -152,7 +134,7 @@ pub(super) async fn reasons_to_doubt(
             doubts.push(format!(
                 "the gateway {} still accepts events, because it doesn't see the {}. Check its right to read that (deploy/rbac/gateway.yaml)",
                 gateway.name,
-                marker.object_name()
+                DrainMarker { fleet }.object_name()
             ));
         }
         let status = status.and_then(|text| serde_json::from_slice::<Status>(&text).ok());
@@ -169,12 +151,13 @@ pub(super) async fn reasons_to_doubt(
     doubts
 }
 
+/// Asks the gateways of `--admin-url`, or else the one of the data directory, which regions they know.
 async fn ask_urls(args: &Args, environment: &Environment) -> Result<KnownRegions, Failure> {
     let mut urls = args.admin_url.clone();
     if urls.is_empty() {
         let path = replicas::data_dir(args.data_dir.as_deref(), environment)?.join(URL_FILE);
-        let read = std::fs::read_to_string(&path);
-        urls.push(read.map_err(|source| Error::Url { path, source })?);
+        let url = std::fs::read_to_string(&path);
+        urls.push(url.map_err(|source| Error::Url(path, source))?);
     }
     let client = web::Client::new(None)?;
     let mut known = KnownRegions::new();
@@ -182,33 +165,31 @@ async fn ask_urls(args: &Args, environment: &Environment) -> Result<KnownRegions
         let gateway = url.trim().trim_end_matches('/').to_owned();
         let request = Request::get(format!("{gateway}/regions")).body(Full::new(Bytes::new()))?;
         let answer = client.send(request).await?;
-        match answer.status() {
-            http::StatusCode::OK => {
-                known.insert(gateway, serde_json::from_slice(answer.body())?);
-            }
-            http::StatusCode::NOT_FOUND => {
-                known.insert(gateway, Vec::new());
-            }
-            status => return Err(Error::Status { gateway, status }.into()),
-        }
+        let regions = match answer.status() {
+            http::StatusCode::OK => serde_json::from_slice(answer.body())?,
+            http::StatusCode::NOT_FOUND => Vec::new(),
+            status => return Err(Error::Status(gateway, status).into()),
+        };
+        known.insert(gateway, regions);
     }
     Ok(known)
 }
 
-/// Asks all gateways of a cluster which regions they know. Returns their answers, and the failures of the gateways
-/// that didn't answer. Fails if no gateway answers.
-async fn ask_pods(
-    client: &Client,
-    namespace: &str,
-) -> Result<(KnownRegions, Vec<ApiFailure>), Error> {
-    let gateways = match admin_pods::list_running(client, namespace, "gateway").await {
+/// Asks the fleet's gateways which regions they know. Returns the answers, at least one, and the others' failures.
+async fn ask_pods(fleet: &FleetClient) -> Result<(KnownRegions, Vec<ApiFailure>), Error> {
+    let gateways = match admin_pods::list_running(fleet, "gateway").await {
         // The API of `dev` has no Pods.
         Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
         listed => listed?,
     };
     let (mut known, mut failures) = (KnownRegions::new(), Vec::new());
     // At once: each that doesn't answer takes seconds.
-    let answers = join_all(gateways.iter().map(|gateway| ask_pod(client, gateway))).await;
+    let answers = join_all(
+        gateways
+            .iter()
+            .map(|gateway| ask_pod(&fleet.client, gateway)),
+    )
+    .await;
     for (gateway, answer) in gateways.into_iter().zip(answers) {
         match answer {
             Ok(regions) => {
@@ -220,14 +201,11 @@ async fn ask_pods(
             Err(failure) => failures.push(failure),
         }
     }
-    match failures.pop() {
-        None if known.is_empty() => Err(Error::NoGateway(namespace.to_owned())),
-        Some(failure) if known.is_empty() => Err(Error::NoProxy(failure)),
-        last => {
-            failures.extend(last);
-            Ok((known, failures))
-        }
+    if known.is_empty() {
+        let no_gateway = || Error::NoGateway(fleet.namespace().to_owned());
+        return Err(failures.pop().map_or_else(no_gateway, Error::NoProxy));
     }
+    Ok((known, failures))
 }
 
 async fn ask_pod(client: &Client, gateway: &AdminPod) -> Result<Vec<Region>, ApiFailure> {
@@ -247,60 +225,48 @@ fn is_without_regions(failure: &ApiFailure) -> bool {
 
 fn table(known: &KnownRegions) -> String {
     if known.values().all(Vec::is_empty) {
-        let text = "there is only this region: its gateways run without --regions";
-        return format!("{text}\n");
+        return "there is only this region: its gateways run without --regions\n".to_owned();
     }
-    let mut rows = vec![["GATEWAY", "REGION", "TAKES EVENTS"].map(str::to_owned)];
+    let mut rows = Vec::new();
     for (gateway, regions) in known {
         rows.extend(regions.iter().map(|region| {
-            let own = if region.own { " (its own)" } else { "" };
+            let suffix = if region.own { " (its own)" } else { "" };
             let takes = match &region.why {
                 None if region.takes => "yes".to_owned(),
                 None => "not yet: it has only just come back".to_owned(),
                 Some(why) => format!("no: {why}"),
             };
-            [gateway.clone(), format!("{}{own}", region.name), takes]
+            [gateway.clone(), format!("{}{suffix}", region.name), takes]
         }));
     }
-    output::table(&rows)
+    terminal::table(["GATEWAY", "REGION", "TAKES EVENTS"], rows)
 }
 
 #[cfg(test)]
 mod tests {
-    use http::Response;
-    use kube::client::Body;
     use serde_json::{Value, json};
 
     use super::*;
 
-    /// Returns a client of a simulated API server that has these Pods and forwards requests to the first one. This
-    /// Pod answers with `regions`, and says that 5 events wait in its journal. Requests must name its port by
-    /// number (9001), not by name.
-    fn server(pods: &Value, regions: &Value) -> Client {
+    /// Simulates a fleet with these Pods, of which only `gw-0` answers: with `regions`, and that 5 events wait in it.
+    /// `Value::Null` stands for a 404.
+    fn fleet(pods: &Value, regions: &Value) -> FleetClient {
         let (pods, regions) = (pods.clone(), regions.clone());
-        let service = tower::service_fn(move |request: Request<Body>| {
-            let (code, body) = match request.uri().path() {
-                "/api/v1/namespaces/zen/pods" if pods.is_null() => (404, String::new()),
-                "/api/v1/namespaces/zen/pods" => (200, json!({ "items": pods }).to_string()),
-                "/api/v1/namespaces/zen/pods/gw-0:9001/proxy/regions" if regions.is_null() => {
-                    (404, String::new())
-                }
-                "/api/v1/namespaces/zen/pods/gw-0:9001/proxy/regions" => (200, regions.to_string()),
-                "/api/v1/namespaces/zen/pods/gw-0:9001/proxy/gateway" => {
-                    let status = Status {
-                        waiting: 5,
-                        ..Status::default()
-                    };
-                    (200, serde_json::to_string(&status).unwrap())
-                }
+        let status = Status {
+            waiting: 5,
+            ..Status::default()
+        };
+        FleetClient::simulated(move |_, path| {
+            let answer = match path.strip_prefix("/api/v1/namespaces/zen/pods") {
+                Some("") if pods.is_null() => (404, String::new()),
+                Some("") => (200, json!({ "items": pods }).to_string()),
+                Some("/gw-0:9001/proxy/regions") if regions.is_null() => (404, String::new()),
+                Some("/gw-0:9001/proxy/regions") => (200, regions.to_string()),
+                Some("/gw-0:9001/proxy/gateway") => (200, json!(status).to_string()),
                 _ => (503, "no endpoint".to_owned()),
             };
-            let response = Response::builder()
-                .status(code)
-                .body(Body::from(body.into_bytes()));
-            std::future::ready(Ok::<_, std::io::Error>(response.unwrap()))
-        });
-        Client::new(service, "default")
+            std::future::ready(Ok(answer))
+        })
     }
 
     fn pod(name: &str) -> Value {
@@ -316,8 +282,7 @@ mod tests {
         let region = |name, own, takes| json!({ "name": name, "own": own, "takes": takes });
         let regions = json!([region("eu", true, true), region("us", false, false)]);
         let both = json!([pod("gw-0"), pod("gw-1")]);
-        let client = server(&both, &regions);
-        let (known, silent) = ask_pods(&client, "zen").await.unwrap();
+        let (known, silent) = ask_pods(&fleet(&both, &regions)).await.unwrap();
         assert_eq!(known["gw-0"].len(), 2);
         assert_eq!(silent.len(), 1, "the others are told all the same");
         assert!(!other_region_accepts(&known));
@@ -325,39 +290,35 @@ mod tests {
         assert_eq!(region_count(&known), 2);
 
         let regions = json!([region("us", false, true)]);
-        let client = server(&both, &regions);
-        let found = known_regions(&client, "zen").await.unwrap();
-        assert!(other_region_accepts(&found.unwrap()));
+        let known = known_regions(&fleet(&both, &regions)).await.unwrap();
+        assert!(other_region_accepts(&known.unwrap()));
 
         for pods in [json!([]), Value::Null] {
-            let client = server(&pods, &Value::Null);
-            let error = ask_pods(&client, "zen").await.unwrap_err();
+            let fleet = fleet(&pods, &Value::Null);
+            let error = ask_pods(&fleet).await.unwrap_err();
             assert!(error.to_string().contains("no gateway runs"), "{error}");
-            assert_eq!(known_regions(&client, "zen").await.unwrap(), None);
+            assert_eq!(known_regions(&fleet).await.unwrap(), None);
         }
 
-        let client = server(&both, &Value::Null);
-        let failure = known_regions(&client, "zen").await.unwrap_err();
+        let failure = known_regions(&fleet(&both, &Value::Null)).await;
+        let failure = failure.unwrap_err();
         assert!(failure.to_string().contains("--regions"), "{failure}");
     }
 
     #[tokio::test]
     async fn gateway_with_events_casts_doubt() {
-        let doubts = async |takes: bool, stay| {
+        let doubts = async |takes: bool, pinned_backlog| {
             let regions = json!([{ "name": "eu", "own": true, "takes": takes }]);
-            let client = server(&json!([pod("gw-0"), pod("gw-1")]), &regions);
-            reasons_to_doubt(&DrainMarker::new(client, "zen", "f"), stay).await
+            let fleet = fleet(&json!([pod("gw-0"), pod("gw-1")]), &regions);
+            reasons_to_doubt(&fleet, pinned_backlog).await
         };
         let none = Vec::<String>::new();
         assert_eq!(doubts(false, Some(5)).await, none);
         assert_eq!(doubts(false, None).await, none, "nobody can tell");
-        let untold = doubts(false, Some(2)).await;
-        assert!(untold[0].starts_with("3 events wait"), "{untold:?}");
-        let unseen = doubts(true, None).await;
-        assert!(
-            unseen[0].contains("configmap zen/f-region-drained"),
-            "{unseen:?}"
-        );
+        let text = doubts(false, Some(2)).await.remove(0);
+        assert!(text.starts_with("3 events wait"), "{text}");
+        let text = doubts(true, None).await.remove(0);
+        assert!(text.contains("configmap zen/f-region-drained"), "{text}");
     }
 
     #[test]

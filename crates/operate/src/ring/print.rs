@@ -5,15 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::Format;
-use crate::fleet::{BucketLookup, Fleet, WeighedDiff};
+use crate::{
+    fleet::{BucketLookup, Fleet},
+    terminal::{or_dash, table},
+};
 use base::Epoch;
-use command::{Failure, Streams, output};
+use command::{Failure, Streams};
 use coordination::{
     assign::{Account, accounts, assign},
     explain::{Choice, Explanation, Why},
+    layout::Placement,
     names::Holder,
-    preview::{Share, Shift},
-    records::{Member, MemberState, ShardMapSpec, Stage},
+    preview::{Diff, Share, Shift},
+    records::{Member, ShardMapSpec, Stage},
     text,
 };
 
@@ -25,20 +29,8 @@ struct Row<'a> {
     standby_for: usize,
     epoch_count: usize,
     build: Option<&'a str>,
-    /// True if the replica is about to join the fleet: it has a Lease, but the ShardMap doesn't name it yet.
-    is_joining: bool,
-}
-
-impl Row<'_> {
-    /// Returns the state of the replica in this row, or `None` for a former replica of the fleet.
-    fn state(&self) -> Option<&'static str> {
-        let member = self.member?;
-        Some(if self.is_joining {
-            "Joins"
-        } else {
-            state_name(member.state)
-        })
-    }
+    /// `Joins` if only a Lease names the replica so far; `None` for a former replica.
+    state: Option<String>,
 }
 
 pub(super) fn show(
@@ -60,41 +52,31 @@ fn rows<'a>(fleet: &'a Fleet, outlook: &'a ShardMapSpec) -> Vec<Row<'a>> {
     // Each replica is shown with what it owns today: a bucket that moves is still its old owner's.
     wanted.current = fleet.current_owners();
     let mut accounts = accounts(&wanted);
-    let mut members: BTreeMap<Holder, Option<&Member>> = accounts
-        .keys()
-        .map(|holder| (holder.clone(), None))
-        .collect();
-    members.extend(
-        outlook
-            .holders()
-            .map(|(holder, member)| (holder, Some(member))),
-    );
-    members
-        .into_iter()
-        .map(|(holder, member)| {
-            let standby =
-                |place: &&coordination::layout::Placement| place.standby.as_ref() == Some(&holder);
-            let grants = fleet
-                .map
-                .grants
-                .values()
-                .filter(|grant| grant.owner == holder);
-            let epochs: BTreeSet<Epoch> = grants.map(|grant| grant.epoch).collect();
-            Row {
-                member,
-                account: accounts.remove(&holder).unwrap_or_default(),
-                standby_for: layout.values().filter(standby).count(),
-                epoch_count: epochs.len(),
-                build: fleet
-                    .leases
-                    .iter()
-                    .find(|lease| lease.holder == holder)
-                    .map(|lease| &*lease.build),
-                is_joining: member.is_some() && fleet.map.state(&holder).is_none(),
-                holder,
-            }
-        })
-        .collect()
+    let holders = accounts.keys().map(|holder| (holder.clone(), None));
+    let mut members: BTreeMap<Holder, Option<&Member>> = holders.collect();
+    for (holder, member) in outlook.holders() {
+        members.insert(holder, Some(member));
+    }
+    let row = |(holder, member): (Holder, Option<&'a Member>)| {
+        let is_standby = |placement: &&Placement| placement.standby.as_ref() == Some(&holder);
+        let grants = fleet.map.grants.values();
+        let grants = grants.filter(|grant| grant.owner == holder);
+        let epochs: BTreeSet<Epoch> = grants.map(|grant| grant.epoch).collect();
+        let lease = fleet.leases.iter().find(|lease| lease.holder == holder);
+        Row {
+            member,
+            account: accounts.remove(&holder).unwrap_or_default(),
+            standby_for: layout.values().filter(is_standby).count(),
+            epoch_count: epochs.len(),
+            build: lease.map(|lease| &*lease.build),
+            state: member.map(|member| match fleet.map.state(&holder) {
+                Some(_) => format!("{:?}", member.state),
+                None => "Joins".to_owned(),
+            }),
+            holder,
+        }
+    };
+    members.into_iter().map(row).collect()
 }
 
 fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Result<(), Failure> {
@@ -109,39 +91,34 @@ fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Resu
         map.buckets,
         map.moves.len()
     )?;
-    let has_loads = fleet.loads.is_some();
-    let mut table = vec![
-        [
-            "REPLICA",
-            "ZONE",
-            "WEIGHT",
-            "STATE",
-            "BUILD",
-            "BUCKETS",
-            "INGESTORS",
-            "AT MOST",
-            "STANDBY FOR",
-            "EPOCHS",
-        ]
-        .map(str::to_owned),
+    let head = [
+        "REPLICA",
+        "ZONE",
+        "WEIGHT",
+        "STATE",
+        "BUILD",
+        "BUCKETS",
+        "INGESTORS",
+        "AT MOST",
+        "STANDBY FOR",
+        "EPOCHS",
     ];
-    for row in rows {
-        let known = |of: &dyn Fn(&Member) -> String| row.member.map_or_else(|| "-".into(), of);
-        let bound = row.account.bound.filter(|_| has_loads);
-        table.push([
+    let non_empty = |text: &&str| !text.is_empty();
+    let cells = |row: &Row<'_>| {
+        [
             row.holder.to_string(),
-            known(&|member| or_dash(&member.zone)),
-            known(&|member| member.weight.to_string()),
-            row.state().unwrap_or("gone").to_owned(),
-            or_dash(row.build.unwrap_or_default()),
+            or_dash(row.member.map(|member| &*member.zone).filter(non_empty)),
+            or_dash(row.member.map(|member| member.weight)),
+            row.state.as_deref().unwrap_or("gone").to_owned(),
+            or_dash(row.build.filter(non_empty)),
             row.account.buckets.len().to_string(),
-            number_or_dash(Some(row.account.load).filter(|_| has_loads)),
-            number_or_dash(bound),
+            or_dash(fleet.known_load(row.account.load)),
+            or_dash(row.account.bound.and_then(|bound| fleet.known_load(bound))),
             row.standby_for.to_string(),
             row.epoch_count.to_string(),
-        ]);
-    }
-    write!(streams.out, "{}", output::table(&table))?;
+        ]
+    };
+    write!(streams.out, "{}", table(head, rows.iter().map(cells)))?;
     for listed in text::encode(map).moves {
         writeln!(
             streams.out,
@@ -158,31 +135,25 @@ fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Resu
 
 fn show_json(fleet: &Fleet, rows: &[Row<'_>]) -> Value {
     let map = &fleet.map;
-    let has_loads = fleet.loads.is_some();
     let replica = |row: &Row<'_>| {
         json!({
             "holder": row.holder.to_string(),
             "zone": row.member.map(|member| &*member.zone),
             "weight": row.member.map(|member| member.weight),
-            "state": row.state(),
+            "state": row.state,
             "build": row.build,
             "buckets": row.account.buckets.to_string(),
-            "ingestors": has_loads.then_some(row.account.load),
-            "bound": row.account.bound.filter(|_| has_loads),
+            "ingestors": fleet.known_load(row.account.load),
+            "bound": row.account.bound.and_then(|bound| fleet.known_load(bound)),
             "standbyFor": row.standby_for,
             "epochs": row.epoch_count,
         })
     };
-    let moves: Vec<Value> = text::encode(map)
-        .moves
-        .iter()
-        .map(|listed| serde_json::to_value(listed).unwrap_or_default())
-        .collect();
     json!({
         "term": map.term, "version": map.version, "leader": map.leader.to_string(),
         "buckets": map.buckets, "owned": map.grants.len(),
         "replicas": rows.iter().map(replica).collect::<Vec<_>>(),
-        "moves": moves,
+        "moves": text::encode(map).moves,
     })
 }
 
@@ -192,22 +163,18 @@ pub(super) fn explanation(
     output: Format,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    match output {
-        Format::Json => streams.print_json(&explanation_json(lookup, explained)),
-        Format::Text => {
-            let bucket = explained.bucket.0;
-            match &lookup.uid {
-                Some(uid) => writeln!(
-                    streams.out,
-                    "Key:     {} is in bucket {bucket}: the top ten bits of the FNV-1a hash of its UID, {uid}.",
-                    lookup.key
-                )?,
-                None => writeln!(streams.out, "Bucket:  {bucket}")?,
-            }
-            write!(streams.out, "{explained}")?;
-            Ok(())
-        }
+    if output == Format::Json {
+        return streams.print_json(&explanation_json(lookup, explained));
     }
+    let (key, bucket) = (&lookup.key, explained.bucket.0);
+    match &lookup.uid {
+        Some(uid) => writeln!(
+            streams.out,
+            "Key:     {key} is in bucket {bucket}: the top ten bits of the FNV-1a hash of its UID, {uid}."
+        )?,
+        None => writeln!(streams.out, "Bucket:  {bucket}")?,
+    }
+    Ok(write!(streams.out, "{explained}")?)
 }
 
 fn explanation_json(lookup: &BucketLookup, explained: &Explanation) -> Value {
@@ -245,28 +212,23 @@ const fn reason_name(why: &Why) -> &'static str {
 }
 
 pub(super) fn diff(
-    diff: &WeighedDiff,
+    fleet: &Fleet,
+    diff: &Diff,
     output: Format,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    match output {
-        Format::Json => streams.print_json(&diff_json(diff)),
-        Format::Text => diff_text(diff, streams),
+    if output == Format::Json {
+        return streams.print_json(&diff_json(fleet, diff));
     }
-}
-
-fn diff_text(weighed: &WeighedDiff, streams: &mut Streams<'_>) -> Result<(), Failure> {
-    let WeighedDiff { diff, has_loads } = weighed;
-    let load = |load: u64| number_or_dash(Some(load).filter(|_| *has_loads));
-    let moved = diff.moved();
+    let load = |load: u64| or_dash(fleet.known_load(load));
     if diff.shifts.is_empty() {
         writeln!(streams.out, "Nothing moves.\n")?;
     } else {
+        let moved = diff.moved();
+        let (buckets, ingestors) = (moved.buckets, load(moved.load));
         writeln!(
             streams.out,
-            "{} buckets with {} Ingestors move.\n",
-            moved.buckets,
-            load(moved.load)
+            "{buckets} buckets with {ingestors} Ingestors move.\n"
         )?;
         for shift in &diff.shifts {
             writeln!(
@@ -281,23 +243,21 @@ fn diff_text(weighed: &WeighedDiff, streams: &mut Streams<'_>) -> Result<(), Fai
         }
         writeln!(streams.out)?;
     }
-    let mut table = vec![["REPLICA", "BUCKETS", "AFTER", "INGESTORS", "AFTER"].map(str::to_owned)];
-    for (holder, (before, after)) in &diff.shares {
-        table.push([
+    let head = ["REPLICA", "BUCKETS", "AFTER", "INGESTORS", "AFTER"];
+    let rows = diff.shares.iter().map(|(holder, (before, after))| {
+        [
             holder.to_string(),
             before.buckets.to_string(),
             after.buckets.to_string(),
             load(before.load),
             load(after.load),
-        ]);
-    }
-    write!(streams.out, "{}", output::table(&table))?;
-    Ok(())
+        ]
+    });
+    Ok(write!(streams.out, "{}", table(head, rows))?)
 }
 
-fn diff_json(weighed: &WeighedDiff) -> Value {
-    let WeighedDiff { diff, has_loads } = weighed;
-    let load = |load: u64| Some(load).filter(|_| *has_loads);
+fn diff_json(fleet: &Fleet, diff: &Diff) -> Value {
+    let load = |load: u64| fleet.known_load(load);
     let share = |share: &Share| json!({ "buckets": share.buckets, "ingestors": load(share.load) });
     let shift = |shift: &Shift| {
         json!({
@@ -307,14 +267,11 @@ fn diff_json(weighed: &WeighedDiff) -> Value {
             "ingestors": load(shift.load),
         })
     };
-    let shares: serde_json::Map<String, Value> = diff
-        .shares
-        .iter()
-        .map(|(holder, (before, after))| {
-            let sides = json!({ "before": share(before), "after": share(after) });
-            (holder.to_string(), sides)
-        })
-        .collect();
+    let mut shares = serde_json::Map::new();
+    for (holder, (before, after)) in &diff.shares {
+        let sides = json!({ "before": share(before), "after": share(after) });
+        shares.insert(holder.to_string(), sides);
+    }
     json!({
         "moved": share(&diff.moved()),
         "moves": diff.shifts.iter().map(shift).collect::<Vec<_>>(),
@@ -322,30 +279,8 @@ fn diff_json(weighed: &WeighedDiff) -> Value {
     })
 }
 
-/// Formats a number as text, or returns `-` if it is unknown.
-fn number_or_dash(number: Option<u64>) -> String {
-    number.map_or_else(|| "-".to_owned(), |number| number.to_string())
-}
-
-fn or_dash(text: &str) -> String {
-    if text.is_empty() {
-        "-".to_owned()
-    } else {
-        text.to_owned()
-    }
-}
-
 fn holder_or_nobody(holder: Option<&Holder>) -> String {
     holder.map_or_else(|| "nobody".to_owned(), ToString::to_string)
-}
-
-const fn state_name(state: MemberState) -> &'static str {
-    match state {
-        MemberState::Active => "Active",
-        MemberState::Draining => "Draining",
-        MemberState::Unreachable => "Unreachable",
-        MemberState::Down => "Down",
-    }
 }
 
 const fn stage_text(stage: Stage) -> &'static str {

@@ -8,13 +8,13 @@ use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri, 
 use http_body_util::Full;
 use uuid::Uuid;
 
-use super::{super::http::Client, sign::Scheme};
-use base::time::Clock;
+use super::{Args, sign::Scheme};
+use crate::http::Client;
+use base::time::{Clock as _, SystemClock};
 use command::{Exit, Failure, Streams, output::printable};
 use verify::Outgoing;
 
-/// Maximum number of events that are sent and not answered yet: enough to hold a rate against a distant endpoint,
-/// few enough to be polite.
+/// Maximum number of unanswered events: enough to hold a rate against a distant endpoint, few enough to be polite.
 const IN_FLIGHT: usize = 32;
 
 /// Parts that all events which a command sends have in common.
@@ -30,18 +30,8 @@ pub(crate) struct Template {
     pub(crate) body: Bytes,
 }
 
-/// Number, rate and ids of the events that `zen-fabric send` sends.
-#[derive(Debug)]
-pub(super) struct Plan {
-    pub(super) count: u64,
-    pub(super) rate: Option<f64>,
-    pub(super) id: Option<String>,
-    pub(super) quiet: bool,
-}
-
 impl Template {
-    /// Creates the HTTP request for one event. Headers that the user has given replace those of the signature
-    /// scheme.
+    /// Creates the request for one event. Headers that the user has given replace those of the signature scheme.
     pub(crate) fn request(
         &self,
         id: &str,
@@ -52,10 +42,8 @@ impl Template {
         *request.uri_mut() = self.uri.clone();
         let headers = request.headers_mut();
         headers.insert(header::CONTENT_TYPE, self.content_type.clone());
-        headers.insert(
-            header::USER_AGENT,
-            HeaderValue::from_static(concat!("zen-fabric/", env!("CARGO_PKG_VERSION"))),
-        );
+        let agent = concat!("zen-fabric/", env!("CARGO_PKG_VERSION"));
+        headers.insert(header::USER_AGENT, HeaderValue::from_static(agent));
         if let Some(seconds) = self.wait {
             let value = HeaderValue::from_str(&format!("wait={seconds}"))?;
             headers.insert("prefer", value);
@@ -81,48 +69,37 @@ impl Template {
     }
 }
 
-impl Plan {
-    fn id(&self, number: u64) -> String {
-        match &self.id {
-            Some(id) if self.count == 1 => id.clone(),
-            Some(id) => format!("{id}-{number}"),
-            None => Uuid::new_v4().to_string(),
-        }
-    }
-
-    /// Returns when event `number`, counted from 1, must be sent after the start.
-    fn send_offset(&self, number: u64) -> Duration {
-        let gaps = Duration::try_from_secs_f64(
-            self.rate
-                .map_or(0.0, |rate| float(number.saturating_sub(1)) / rate),
-        );
-        gaps.unwrap_or(Duration::MAX)
+/// Returns the delivery id of event `number`, counted from 1.
+fn event_id(args: &Args, number: u64) -> String {
+    match &args.id {
+        Some(id) if args.repeat == 1 => id.clone(),
+        Some(id) => format!("{id}-{number}"),
+        None => Uuid::new_v4().to_string(),
     }
 }
 
-#[expect(
-    clippy::cast_precision_loss,
-    reason = "a schedule; exact up to 2^53 deliveries"
-)]
-fn float(count: u64) -> f64 {
-    count as f64
+/// Returns how long after the start event `number`, counted from 1, is sent at `rate` events a second.
+#[expect(clippy::cast_precision_loss, reason = "exact up to 2^53 deliveries")]
+fn send_offset(number: u64, rate: Option<f64>) -> Duration {
+    let seconds = rate.map_or(0.0, |rate| number.saturating_sub(1) as f64 / rate);
+    Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
 }
 
 /// Sends all events, prints the answers, and succeeds when every one of them is a 2xx.
 pub(super) async fn send_all(
     client: &Client,
     template: &Template,
-    plan: &Plan,
-    clock: &dyn Clock,
+    args: &Args,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let start = clock.instant();
-    let in_flight = if plan.rate.is_some() { IN_FLIGHT } else { 1 };
-    let deliveries = futures::stream::iter(1..=plan.count).map(|number| async move {
-        let offset = plan.send_offset(number);
-        let elapsed = clock.instant().saturating_duration_since(start);
+    let start = SystemClock.instant();
+    let in_flight = if args.rate.is_some() { IN_FLIGHT } else { 1 };
+    let deliveries = futures::stream::iter(1..=args.repeat).map(|number| async move {
+        let offset = send_offset(number, args.rate);
+        let elapsed = SystemClock.instant().saturating_duration_since(start);
         tokio::time::sleep(offset.saturating_sub(elapsed)).await;
-        let request = template.request(&plan.id(number), clock.now().0.div_euclid(1000))?;
+        let unix_seconds = SystemClock.now().0.div_euclid(1000);
+        let request = template.request(&event_id(args, number), unix_seconds)?;
         Ok::<_, Failure>(client.send(request).await)
     });
     let mut answers = std::pin::pin!(deliveries.buffered(in_flight));
@@ -134,15 +111,15 @@ pub(super) async fn send_all(
                 if !answer.status().is_success() {
                     exit = Exit::Failure;
                 }
-                if !plan.quiet {
-                    print_answer(&answer, plan.count == 1, streams)?;
+                if !args.quiet {
+                    print_answer(&answer, args.repeat == 1, streams)?;
                 }
                 status_text(answer.status())
             }
-            Err(error) if plan.count == 1 => return Err(error.into()),
+            Err(error) if args.repeat == 1 => return Err(error.into()),
             Err(error) => {
                 exit = Exit::Failure;
-                if !plan.quiet {
+                if !args.quiet {
                     write!(streams.err, "{}", Failure::from(error))?;
                 }
                 "no answer".to_owned()
@@ -150,7 +127,7 @@ pub(super) async fn send_all(
         };
         *counts.entry(outcome).or_default() += 1;
     }
-    if plan.count > 1 || plan.quiet {
+    if args.repeat > 1 || args.quiet {
         for (outcome, count) in counts {
             writeln!(streams.out, "{count} × {outcome}")?;
         }
@@ -160,11 +137,8 @@ pub(super) async fn send_all(
 
 /// Returns an HTTP status code with its meaning, such as `503 Service Unavailable`.
 pub(crate) fn status_text(status: StatusCode) -> String {
-    format!(
-        "{} {}",
-        status.as_str(),
-        status.canonical_reason().unwrap_or_default()
-    )
+    let reason = status.canonical_reason().unwrap_or_default();
+    format!("{} {reason}", status.as_str())
 }
 
 /// Headers of a gateway's answer that say what became of the event.

@@ -6,7 +6,8 @@
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use http::HeaderName;
 use secrecy::{ExposeSecret as _, SecretString};
-use serde_json::{Map, Value, json};
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use api::ingestor::{Auth, SecretAuth, SecretRef};
 use verify::{Descriptor, GITHUB, Outgoing, SCHEMES, Signed, Verifier};
@@ -58,7 +59,8 @@ pub(super) struct Options {
 }
 
 /// Hash function of an HMAC.
-#[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(clap::ValueEnum, Serialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
 pub(super) enum Algorithm {
     Sha1,
     Sha256,
@@ -66,7 +68,8 @@ pub(super) enum Algorithm {
 }
 
 /// Encoding of a signature.
-#[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(clap::ValueEnum, Serialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
 pub(super) enum Encoding {
     Hex,
     Base64,
@@ -74,8 +77,7 @@ pub(super) enum Encoding {
     Base64Url,
 }
 
-/// Fields of an Ingestor's `auth` and the command-line flags that stand for them, so that an error names what was
-/// typed.
+/// Fields of an Ingestor's `auth` and the flags that stand for them, so that an error names what was typed.
 const FLAGS: [(&str, &str); 8] = [
     ("timestampHeader", "--timestamp-header"),
     ("idHeader", "--id-header"),
@@ -105,8 +107,8 @@ pub(super) fn scheme_parser() -> impl TypedValueParser<Value = &'static Descript
     });
     PossibleValuesParser::new(values).try_map(|name| {
         let mut schemes = SCHEMES.iter();
-        let found = schemes.find(|scheme| [scheme.about.flag, scheme.about.name].contains(&&*name));
-        found.ok_or("no such scheme")
+        let named = schemes.find(|scheme| [scheme.about.flag, scheme.about.name].contains(&&*name));
+        named.ok_or("no such scheme")
     })
 }
 
@@ -117,8 +119,8 @@ impl Options {
         descriptor: &'static Descriptor,
         secret: Option<&SecretString>,
     ) -> Result<Scheme, String> {
-        let given = secret.filter(|secret| !secret.expose_secret().is_empty());
-        if descriptor.about.secret.is_some() && given.is_none() {
+        let secret = secret.filter(|secret| !secret.expose_secret().is_empty());
+        if descriptor.about.secret.is_some() && secret.is_none() {
             return Err(
                 "this --scheme needs --secret, --secret-file or ZEN_SEND_SECRET".to_owned(),
             );
@@ -126,71 +128,60 @@ impl Options {
         let entry = json!({ descriptor.about.name: self.auth_fields() });
         let auth: Auth =
             serde_json::from_value(entry).map_err(|error| missing_flag_message(&error))?;
-        Verifier::check(&auth).map_err(|wrong| with_flag_names(&wrong.to_string()))?;
+        Verifier::check(&auth).map_err(|error| with_flag_names(&error.to_string()))?;
         Ok(Scheme {
             descriptor,
             auth,
-            secret: given.cloned().unwrap_or_default(),
+            secret: secret.cloned().unwrap_or_default(),
         })
     }
 
-    /// Returns the options as fields of an Ingestor's `auth`. The fields are the same for every signature scheme,
-    /// and each scheme reads those that it knows.
-    fn auth_fields(&self) -> Map<String, Value> {
-        let (algorithm, encoding) = (self.algorithm, self.encoding);
+    /// Returns the options as fields of an Ingestor's `auth`. Each signature scheme reads those that it knows.
+    fn auth_fields(&self) -> Value {
         let secret = json!({ "name": "send" });
         let claims = self.claims.iter();
         let claims = claims.map(|(name, value)| json!({ "name": name, "values": [value] }));
-        let claims = claims.collect::<Value>();
-        let fields = [
-            ("secretRef", Some(secret.clone())),
-            ("keys", Some(json!({ "secretRef": secret }))),
-            ("ca", Some(json!({ "secretRef": secret }))),
-            ("issuer", optional_value(self.issuer.as_ref())),
-            (
-                "audiences",
-                self.audience.as_ref().map(|text| json!([text])),
-            ),
-            ("claims", Some(claims)),
-            ("header", self.signature_header.as_ref().map(header_value)),
-            ("algorithm", Some(choice_value(algorithm))),
-            ("allowSha1", Some((algorithm == Algorithm::Sha1).into())),
-            ("encoding", Some(choice_value(encoding))),
-            ("prefix", non_empty_value(&self.prefix)),
-            ("template", non_empty_value(&self.template)),
-            (
-                "timestampHeader",
-                self.timestamp_header.as_ref().map(header_value),
-            ),
-            (
-                "timestampPrefix",
-                optional_value(self.timestamp_prefix.as_ref()),
-            ),
-            ("idHeader", self.id_header.as_ref().map(header_value)),
-            ("tenant", optional_value(self.tenant.as_ref())),
-            ("publicUrl", optional_value(self.public_url.as_ref())),
-        ];
-        let fields = fields.into_iter();
+        let non_empty = |text: &String| (!text.is_empty()).then(|| text.clone());
+        let mut fields = json!({
+            "secretRef": secret,
+            "keys": { "secretRef": secret },
+            "ca": { "secretRef": secret },
+            "issuer": self.issuer,
+            "audiences": self.audience.as_ref().map(|audience| [audience]),
+            "claims": claims.collect::<Value>(),
+            "header": self.signature_header.as_ref().map(HeaderName::as_str),
+            "algorithm": self.algorithm,
+            "allowSha1": self.algorithm == Algorithm::Sha1,
+            "encoding": self.encoding,
+            "prefix": non_empty(&self.prefix),
+            "template": non_empty(&self.template),
+            "timestampHeader": self.timestamp_header.as_ref().map(HeaderName::as_str),
+            "timestampPrefix": self.timestamp_prefix,
+            "idHeader": self.id_header.as_ref().map(HeaderName::as_str),
+            "tenant": self.tenant,
+            "publicUrl": self.public_url,
+        });
+        if let Value::Object(fields) = &mut fields {
+            fields.retain(|_, value| !value.is_null());
+        }
         fields
-            .filter_map(|(field, value)| Some((field.to_owned(), value?)))
-            .collect()
     }
 }
 
 impl Scheme {
     /// Creates GitHub's signature scheme with this secret.
     pub(crate) fn github(secret: SecretString) -> Self {
+        let secret_ref = SecretRef {
+            name: "send".to_owned(),
+            key: None,
+        };
+        let auth = Auth {
+            github: Some(SecretAuth { secret_ref }),
+            ..Auth::default()
+        };
         Self {
             descriptor: &GITHUB,
-            auth: Auth {
-                github: Some(SecretAuth {
-                    secret_ref: SecretRef {
-                        name: "send".to_owned(),
-                        key: None,
-                    },
-                }),
-                ..Auth::default()
-            },
+            auth,
             secret,
         }
     }
@@ -202,30 +193,11 @@ impl Scheme {
     }
 }
 
-fn header_value(header: &HeaderName) -> Value {
-    header.as_str().into()
-}
-
 fn parse_claim(text: &str) -> Result<(String, String), String> {
     let (name, value) = text
         .split_once('=')
         .ok_or_else(|| format!("`{text}` is not NAME=VALUE"))?;
     Ok((name.to_owned(), value.to_owned()))
-}
-
-fn optional_value(text: Option<&String>) -> Option<Value> {
-    text.map(|text| text.as_str().into())
-}
-
-fn non_empty_value(text: &str) -> Option<Value> {
-    (!text.is_empty()).then(|| text.into())
-}
-
-/// Returns the value of a command-line option, such as the signature's algorithm, as text for the Ingestor's
-/// `auth`. Both use the same words.
-fn choice_value(choice: impl clap::ValueEnum) -> Value {
-    let value = choice.to_possible_value();
-    value.map_or(Value::Null, |value| value.get_name().into())
 }
 
 /// Says which command-line flag is needed, if a field of an Ingestor's `auth` is missing.
@@ -249,4 +221,75 @@ fn with_flag_names(complaint: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use clap::Parser;
+    use http::{HeaderMap, Method, Uri};
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct CommandLine {
+        #[command(flatten)]
+        options: Options,
+    }
+
+    /// Creates the scheme that `flags` describe, which begin with its name.
+    fn scheme(flags: &str, secret: &str) -> Result<Scheme, String> {
+        let name = flags.split(' ').next().unwrap();
+        let descriptor = SCHEMES.iter().find(|scheme| scheme.about.flag == name);
+        let options = CommandLine::parse_from(flags.split(' ')).options;
+        options.scheme(descriptor.unwrap(), Some(&secret.into()))
+    }
+
+    fn sign(flags: &str, secret: &str, id: &str, now: i64, body: &str) -> HeaderMap {
+        let outgoing = Outgoing {
+            method: &Method::POST,
+            uri: &Uri::from_static("http://127.0.0.1/hooks/a/b"),
+            body: body.as_bytes(),
+            content_type: b"application/json",
+            id,
+            request_id: "78bfb51f-9a0b-41c7-96d7-76ff504772a8",
+            event: None,
+            now,
+        };
+        HeaderMap::from_iter(scheme(flags, secret).unwrap().headers(&outgoing).unwrap())
+    }
+
+    #[test]
+    fn standard_webhooks_matches_reference() {
+        // The case that the reference implementations of standard-webhooks/standard-webhooks share.
+        let secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+        let (id, body) = ("msg_p5jXN8AQM9LWM0D4loKWxJek", r#"{"test": 2432232314}"#);
+        let headers = sign("standard-webhooks", secret, id, 1_614_265_330, body);
+        let signature = "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=";
+        assert_eq!(headers["webhook-signature"], signature);
+    }
+
+    #[test]
+    fn an_hmac_template_signs_timestamp_and_body() {
+        let plain = "hmac --signature-header x-sig --prefix v1=";
+        let flags = format!("{plain} --template {{timestamp}}:{{body}}");
+        let refused = scheme(&flags, "key").unwrap_err();
+        assert!(refused.contains("--timestamp-header"), "{refused}");
+        let flags = format!("{flags} --timestamp-header x-time");
+        let headers = sign(&flags, "key", "id", 7, "body");
+        let expected = sign(plain, "key", "id", 7, "7:body");
+        assert_eq!(headers["x-sig"], expected["x-sig"]);
+        assert_eq!(headers["x-time"], "7");
+        assert!(headers["x-sig"].as_bytes().starts_with(b"v1="));
+    }
+
+    #[test]
+    fn missing_flags_are_named_and_secrets_hidden() {
+        for descriptor in SCHEMES {
+            // Only Amazon can sign for `sns`.
+            let needs_secret = descriptor.about.secret.is_some() || descriptor.about.name == "sns";
+            let without_secret = scheme(descriptor.about.flag, "");
+            assert_eq!(without_secret.is_err(), needs_secret, "{descriptor:?}");
+        }
+        let refused = scheme("api-key", "hunter2").unwrap_err();
+        assert!(refused.contains("--signature-header"), "{refused}");
+        let scheme = scheme("github", "hunter2").unwrap();
+        assert!(!format!("{scheme:?}").contains("hunter2"));
+    }
+}
