@@ -39,20 +39,18 @@ pub async fn list<T>(
     parse: impl Fn(&Value) -> Option<T>,
 ) -> Result<Vec<T>, Failure> {
     let mut parsed = Vec::new();
-    let mut continue_param = String::new();
+    let mut next_page = String::new();
     let separator = if path.contains('?') { '&' } else { '?' };
     loop {
         // A page of a thousand Ingestors has a few MiB.
-        let uri = format!("{path}{separator}limit=1000{continue_param}");
+        let uri = format!("{path}{separator}limit=1000{next_page}");
         let call = Call::new(Verb::List, object.to_owned(), uri);
         let page: Value = call::send_for(client, call).await?;
         let items = page.get("items").and_then(Value::as_array);
         parsed.extend(items.into_iter().flatten().filter_map(&parse));
-        match page.pointer("/metadata/continue").and_then(Value::as_str) {
-            Some(token) if !token.is_empty() => {
-                continue_param = format!("&continue={}", escape_query(token))
-            }
-            _ => return Ok(parsed),
+        match text_at(&page, "/metadata/continue") {
+            "" => return Ok(parsed),
+            token => next_page = format!("&continue={}", escape_query(token)),
         }
     }
 }
@@ -80,8 +78,7 @@ pub async fn merge_patch(
     call::send_for(client, call).await
 }
 
-/// Deletes an object; or, if `uri` is that of a collection, all objects that it selects. A missing object is no
-/// error.
+/// Deletes an object, or all that the `uri` of a collection selects. A missing object is no error.
 pub async fn delete(client: &Client, object: String, uri: String) -> Result<(), Failure> {
     match call::send(client, Call::new(Verb::Delete, object, uri)).await {
         Err(failure) if failure.cause.code() != Some(404) => Err(failure),

@@ -24,8 +24,7 @@ pub enum ClusterAccess {
     Pod,
 }
 
-/// Returns the way to the cluster that a subcommand uses: by the flag `--kubeconfig`, else by environment
-/// variables, else from within the Pod in which this runs, else by `kubectl`'s default kubeconfig.
+/// Chooses the cluster: by `--kubeconfig`, else by variables, else the Pod's own, else `kubectl`'s default.
 pub fn choose_access(flag: Option<&Path>, environment: &Environment) -> Option<ClusterAccess> {
     // KUBECONFIG may name several; what is meant by "current" is in the first.
     let first_of_kubeconfig =
@@ -45,7 +44,7 @@ pub fn choose_access(flag: Option<&Path>, environment: &Environment) -> Option<C
     ))
 }
 
-/// Connects to the cluster that [`choose_access`] chooses: that of a kubeconfig, or the one in whose Pod this process runs.
+/// Connects to the cluster that [`choose_access`] chooses.
 pub async fn connect(flag: Option<&Path>, environment: &Environment) -> Result<Client, Error> {
     let (client, _) = match choose_access(flag, environment).ok_or(Error::NoKubeconfig)? {
         ClusterAccess::Kubeconfig(path) => client::from_kubeconfig(&path).await?,

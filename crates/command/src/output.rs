@@ -25,11 +25,8 @@ pub struct Streams<'a> {
 impl Streams<'_> {
     /// Prints a result as indented JSON.
     pub fn print_json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
-        Ok(writeln!(
-            self.out,
-            "{}",
-            serde_json::to_string_pretty(value)?
-        )?)
+        let json = serde_json::to_string_pretty(value)?;
+        Ok(writeln!(self.out, "{json}")?)
     }
 }
 
@@ -58,10 +55,7 @@ pub struct Failure {
 impl Failure {
     /// Creates a failure with [`Exit::Usage`]: what was asked for, or the configuration, is wrong.
     pub fn usage(error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self {
-            error: error.into(),
-            exit: Exit::Usage,
-        }
+        Self::from(error.into()).exiting(Exit::Usage)
     }
 
     /// Returns the same failure with another exit code of the process.
@@ -138,9 +132,8 @@ pub fn table_with<const N: usize>(
     }
     let line = |row: &[String; N]| {
         let cells = row.iter().zip(widths);
-        let cells: Vec<_> = cells
-            .map(|(cell, width)| format!("{cell:width$}"))
-            .collect();
+        let padded = cells.map(|(cell, width)| format!("{cell:width$}"));
+        let cells: Vec<_> = padded.collect();
         format!("{}\n", cells.join(gap).trim_end())
     };
     rows.iter().map(line).collect()
@@ -148,10 +141,8 @@ pub fn table_with<const N: usize>(
 
 /// Replaces control characters in a server's answer, which a terminal would obey.
 pub fn printable(text: &str) -> String {
-    text.trim_end()
-        .chars()
-        .map(|c| if c.is_control() && c != '\n' { ' ' } else { c })
-        .collect()
+    let is_obeyed = |char: char| char.is_control() && char != '\n';
+    text.trim_end().replace(is_obeyed, " ")
 }
 
 #[cfg(test)]
@@ -172,13 +163,9 @@ mod tests {
             let source = io::Error::other("no such file");
             Failure::from(Caused { text, source }).to_string()
         };
-        assert_eq!(
-            printed("read x"),
-            "error: read x\n  because: no such file\n"
-        );
-        assert_eq!(
-            printed("read x: no such file"),
-            "error: read x: no such file\n"
-        );
+        let with_cause = "error: read x\n  because: no such file\n";
+        assert_eq!(printed("read x"), with_cause);
+        let once = "error: read x: no such file\n";
+        assert_eq!(printed("read x: no such file"), once);
     }
 }

@@ -7,6 +7,7 @@ use http::{HeaderName, HeaderValue};
 
 use super::{Failure, Streams};
 
+/// Reads a header from the form `NAME: VALUE`.
 pub fn parse_header(text: &str) -> Result<(HeaderName, HeaderValue), String> {
     let (name, value) = text
         .split_once(':')
@@ -16,6 +17,7 @@ pub fn parse_header(text: &str) -> Result<(HeaderName, HeaderValue), String> {
     Ok((name, value))
 }
 
+/// Returns the body that `--data` means: standard input for `-`, a file for `@NAME` or an existing name, else the text.
 pub fn read_body(data: &str, streams: &mut Streams<'_>) -> Result<Bytes, Failure> {
     if data == "-" || data == "@-" {
         let mut body = Vec::new();

@@ -56,14 +56,12 @@ pub fn write(files: &[CrdFile], folder: &Path) -> Result<Vec<PathBuf>, WriteErro
         move |source| WriteError { path, source }
     };
     fs::create_dir_all(folder).map_err(failed(folder))?;
-    files
-        .iter()
-        .map(|file| {
-            let path = folder.join(&file.name);
-            fs::write(&path, &file.text).map_err(failed(&path))?;
-            Ok(path)
-        })
-        .collect()
+    let write_file = |file: &CrdFile| {
+        let path = folder.join(&file.name);
+        fs::write(&path, &file.text).map_err(failed(&path))?;
+        Ok(path)
+    };
+    files.iter().map(write_file).collect()
 }
 
 #[cfg(test)]
@@ -75,21 +73,10 @@ mod tests {
         let files = crd_files().unwrap();
         let documents: Vec<serde_json::Value> =
             serde_saphyr::from_multiple(&stream(&files)).unwrap();
-        let kinds: Vec<&str> = documents
-            .iter()
-            .map(|d| d["spec"]["names"]["kind"].as_str().unwrap())
-            .collect();
-        assert_eq!(
-            kinds,
-            [
-                "Destination",
-                "Ingestor",
-                "Observation",
-                "RemediationRule",
-                "ShardMap",
-                "ZenAgentRemediation"
-            ]
-        );
+        let kinds = documents.iter().map(|crd| &crd["spec"]["names"]["kind"]);
+        let expected =
+            "Destination Ingestor Observation RemediationRule ShardMap ZenAgentRemediation";
+        assert_eq!(Vec::from_iter(kinds), Vec::from_iter(expected.split(' ')));
     }
 
     #[test]

@@ -16,14 +16,14 @@ use std::{fmt::Write as _, path::PathBuf};
 
 use serde_json::Value;
 
-use super::validate::{self, Document, Input, Level};
-use command::{Exit, Failure, Streams};
+use super::validate::{self, Document, Input};
+use command::{Exit, Failure, Streams, cluster::text_at};
 use ops::escaped::is_obeyed;
 
 /// API group of Zen Watcher, the older project whose objects are converted.
 const GROUP: &str = "zen.kube-zen.io";
 
-/// Known API versions of the objects of Zen Watcher, which `zen-fabric migrate` converts.
+/// Known API versions of Zen Watcher.
 const VERSIONS: [&str; 3] = ["v1alpha1", "v1", "v2"];
 
 /// The arguments of `zen-fabric migrate`.
@@ -39,7 +39,7 @@ pub struct Args {
 struct UnmappedField {
     /// Path of the field in the old object, such as `spec.dedup.fields`.
     field: String,
-    /// Advice to the user on what to do without this field of the old object, or why Zen Fabric doesn't need it.
+    /// What to do without this field, or why Zen Fabric doesn't need it.
     advice: &'static str,
 }
 
@@ -106,26 +106,20 @@ pub fn migrate(documents: &[Document]) -> Result<Migrated, serde_saphyr::ser::Er
     }]);
     let unreadable = report.unreadable.iter().map(ToString::to_string);
     migrated.problems.extend(unreadable);
-    let errors = report.findings.iter();
-    let errors = errors.filter(|finding| finding.level == Level::Error);
-    let errors = errors.map(|finding| {
-        let validate::Finding {
-            object,
-            field,
-            message,
-            ..
-        } = finding;
+    for error in report.errors() {
+        let (object, field, message) = (&error.object, &error.field, &error.message);
         let colon = if field.is_empty() { "" } else { ": " };
-        format!("to be mended in the result: {object}: {field}{colon}{message}")
-    });
-    migrated.problems.extend(errors);
+        let problem = format!("to be mended in the result: {object}: {field}{colon}{message}");
+        migrated.problems.push(problem);
+    }
     Ok(migrated)
 }
 
 fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
-    let text = |name: &str| object.get(name).and_then(Value::as_str).unwrap_or_default();
-    let (group, version) = text("apiVersion").split_once('/').unwrap_or_default();
-    let mut objects = match (group, text("kind")) {
+    let (group, version) = text_at(object, "/apiVersion")
+        .split_once('/')
+        .unwrap_or_default();
+    let mut objects = match (group, validate::kind(object)) {
         (GROUP, "Ingester") => ingestor::convert(object)?,
         (GROUP, "Observation") => vec![observation::convert(object)],
         _ => return Err("is no Ingester or Observation of zen.kube-zen.io, and is left out"),
@@ -142,8 +136,7 @@ fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
     Ok(objects)
 }
 
-/// Writes an object of Zen Fabric that was converted from one of Zen Watcher, as YAML. The comment before it lists the
-/// fields of the Zen Watcher object that have no counterpart in Zen Fabric.
+/// Appends a converted object as YAML, after a comment that lists the old fields without a counterpart.
 fn append_yaml(
     title: &str,
     converted: &Converted,
@@ -174,25 +167,20 @@ fn append_yaml(
     Ok(())
 }
 
-/// Replaces line breaks and control characters by spaces: names come from files, and a YAML comment ends with its
-/// line.
+/// Replaces line breaks and control characters by spaces: a YAML comment ends with its line.
 pub(super) fn one_line(text: &str) -> String {
     let ends_line = |char: char| char.is_control() || matches!(char, '\u{2028}' | '\u{2029}');
     text.replace(ends_line, " ")
 }
 
-/// Returns the metadata that a converted object keeps from the old one, which was made for Zen Watcher. These are the
-/// fields that users set: name, namespace, labels and annotations.
+/// Returns the metadata that users set, which a converted object keeps: name, namespace, labels and annotations.
 fn user_metadata(object: &Value) -> serde_json::Map<String, Value> {
     /// Annotation that `kubectl apply` writes for itself.
     const APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
     let old = object.get("metadata").and_then(Value::as_object);
     let user_fields = ["name", "generateName", "namespace", "labels", "annotations"];
-    let metadata = old.into_iter().flatten();
-    let metadata = metadata.filter(|(name, _)| user_fields.contains(&name.as_str()));
-    let mut metadata: serde_json::Map<String, Value> = metadata
-        .map(|(name, value)| (name.clone(), value.clone()))
-        .collect();
+    let mut metadata = old.cloned().unwrap_or_default();
+    metadata.retain(|name, _| user_fields.contains(&name.as_str()));
     if let Some(Value::Object(annotations)) = metadata.get_mut("annotations") {
         annotations.remove(APPLIED);
     }

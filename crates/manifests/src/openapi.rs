@@ -24,7 +24,7 @@ pub fn document() -> Value {
             "description": "docs/contract.md describes the port for senders in detail.",
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
         },
-        "servers": [server("The port for senders", "https://{host}", "host", "localhost:8080")],
+        "servers": [server("The port for senders", "https://{host}", "localhost:8080")],
         "paths": {
             "/hooks/{namespace}/{path}": { "post": send_event_operation() },
             "/healthz": { "get": health_operation() },
@@ -50,12 +50,9 @@ pub fn document() -> Value {
     })
 }
 
-fn server(description: &str, url: &str, variable: &str, default: &str) -> Value {
-    json!({
-        "url": url,
-        "description": description,
-        "variables": { variable: { "default": default } },
-    })
+fn server(description: &str, url: &str, default_host: &str) -> Value {
+    let variables = json!({ "host": { "default": default_host } });
+    json!({ "url": url, "description": description, "variables": variables })
 }
 
 fn send_event_operation() -> Value {
@@ -100,8 +97,7 @@ fn send_event_operation() -> Value {
     })
 }
 
-/// Returns the gateway's possible responses to an event: first those that accept it, then one for each HTTP status
-/// with which it is refused.
+/// Returns the responses that accept an event, and one for each HTTP status with which it is refused.
 fn send_event_responses() -> Value {
     let document = json!({ "schema": { "$ref": "#/components/schemas/Accepted" } });
     let accepted = |description: &str, content: Value| {
@@ -125,10 +121,8 @@ fn send_event_responses() -> Value {
     ].map(|(status, answer)| (status.to_owned(), answer)));
     let mut titles = BTreeMap::<u16, BTreeSet<&str>>::new();
     for kind in Kind::ALL {
-        titles
-            .entry(kind.status().as_u16())
-            .or_default()
-            .insert(kind.title());
+        let status = kind.status().as_u16();
+        titles.entry(status).or_default().insert(kind.title());
     }
     for (status, titles) in titles {
         let titles = titles.into_iter().collect::<Vec<_>>().join(". ");
@@ -155,14 +149,12 @@ fn refusal_response(status: u16, titles: &str) -> Value {
 }
 
 fn response(description: &str, headers: &[&str], content: Value) -> Value {
-    let headers = headers.iter().chain(&["X-Request-Id"]);
-    let headers = headers.map(|name| {
-        (
-            (*name).to_owned(),
-            json!({ "$ref": format!("#/components/headers/{name}") }),
-        )
-    });
-    json!({ "description": description, "headers": headers.collect::<Map<_, _>>(), "content": content })
+    let mut references = Map::new();
+    for &name in headers.iter().chain(&["X-Request-Id"]) {
+        let path = format!("#/components/headers/{name}");
+        references.insert(name.to_owned(), json!({ "$ref": path }));
+    }
+    json!({ "description": description, "headers": references, "content": content })
 }
 
 fn health_operation() -> Value {
@@ -177,29 +169,20 @@ fn health_operation() -> Value {
     })
 }
 
-/// Returns the `OpenAPI` description of a path on the admin port. Its responses are text, except for the `OpenAPI`
-/// document itself.
+/// Describes a path on the admin port. Its responses are text, except for the `OpenAPI` document itself.
 fn admin_path(id: &str, summary: &str, answers: &[(&str, &str)]) -> Value {
-    let media = if id == "getContract" {
-        "application/json"
-    } else {
-        "text/plain"
+    let content = match id {
+        "getContract" => json!({ "application/json": { "schema": { "type": "object" } } }),
+        _ => json!({ "text/plain": { "schema": { "type": "string" } } }),
     };
-    let schema = if id == "getContract" {
-        "object"
-    } else {
-        "string"
-    };
-    let answers = answers.iter().map(|(status, description)| {
-        let content = json!({ media: { "schema": { "type": schema } } });
-        (
-            (*status).to_owned(),
-            json!({ "description": description, "content": content }),
-        )
-    });
+    let mut responses = Map::new();
+    for &(status, description) in answers {
+        let response = json!({ "description": description, "content": content });
+        responses.insert(status.to_owned(), response);
+    }
     json!({
-        "servers": [server("The port for operators (--admin-port)", "http://{host}", "host", "localhost:8081")],
-        "get": { "operationId": id, "summary": summary, "responses": answers.collect::<Map<_, _>>() },
+        "servers": [server("The port for operators (--admin-port)", "http://{host}", "localhost:8081")],
+        "get": { "operationId": id, "summary": summary, "responses": responses },
     })
 }
 

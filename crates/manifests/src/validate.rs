@@ -10,16 +10,24 @@ mod lints;
 mod server;
 mod trial;
 
-use std::{collections::BTreeMap, fmt, fs, io, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt, fs,
+    io::{self, Read},
+    path::{Path, PathBuf},
+    ptr,
+};
 
 use ::delivery::Rules;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 pub use decide::documents::{self, Document, Input, Unreadable};
 pub use lints::Level;
 
 use self::{
     lints::Accepted,
-    server::{Complaint, DEFAULT_NAMESPACE, Server, Verdict},
+    server::{DEFAULT_NAMESPACE, Server, Verdict},
 };
 use api::{
     Destination, RemediationRule, ZenAgentRemediation,
@@ -40,8 +48,7 @@ pub struct Args {
     pub tried: Option<PathBuf>,
 }
 
-/// Maximum size of a file that is read, in bytes: an object may have 1.5 MiB on a server, and a file of a thousand
-/// Ingestors has about one.
+/// Maximum size of a file: an object may have 1.5 MiB on a server, and a thousand Ingestors have about one.
 const MAX_BYTES: u64 = 64 * 1_024 * 1_024;
 
 /// One complaint about one document in a validated file.
@@ -61,17 +68,24 @@ pub struct Finding {
     pub message: String,
 }
 
+/// A [`Finding`] without its document. The empty field stands for the whole object.
+#[derive(Clone, Debug)]
+struct Complaint {
+    level: Level,
+    field: String,
+    message: String,
+}
+
 /// Result of validating all files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// Errors and warnings about the Kubernetes objects in the files, in the order of the YAML or JSON documents.
+    /// Errors and warnings, in the order of the documents.
     pub findings: Vec<Finding>,
     /// Files that can't be read as YAML or JSON.
     pub unreadable: Vec<Unreadable>,
     /// Number of documents that were validated.
     pub checked: usize,
-    /// Objects that weren't validated, since this program doesn't know their kinds. Each is named as `Kind
-    /// namespace/name`.
+    /// Objects of unknown kinds, which weren't validated, each as `Kind namespace/name`.
     pub foreign: Vec<String>,
 }
 
@@ -95,24 +109,18 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
         return Ok(report.exit());
     };
     write!(streams.err, "{report}")?;
-    let usage_error =
-        |error: &dyn fmt::Display| Failure::usage(format!("{}: {error}", file.display()));
+    let name = file.display();
+    let usage_error = |error: &dyn fmt::Display| Failure::usage(format!("{name}: {error}"));
     let sample = read_input(file, streams).map_err(|error| usage_error(&error))?;
-    let documents: Vec<Document> = inputs
-        .iter()
-        .filter_map(|it| documents::read(it).ok())
-        .flatten()
-        .collect();
+    let documents = inputs.iter().flat_map(documents::read).flatten();
     let valid: Vec<_> = documents
-        .iter()
         .filter(|document| report.is_valid(document))
         .collect();
     let text = trial::run(&valid, &sample).map_err(|error| usage_error(&error))?;
     if text.is_empty() {
         writeln!(
             streams.err,
-            "{}: no valid object in these files accepts it",
-            file.display()
+            "{name}: no valid object in these files accepts it"
         )?;
     }
     write!(streams.out, "{text}")?;
@@ -120,33 +128,22 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
 }
 
 /// Reads a file, or standard input.
-pub(super) fn read_input(file: &PathBuf, streams: &mut Streams<'_>) -> io::Result<Input> {
-    use io::Read as _;
-
-    let mut bytes = Vec::new();
-    let is_stdin = file.as_os_str() == "-";
-    let size = if is_stdin {
-        (&mut *streams.input)
-            .take(MAX_BYTES + 1)
-            .read_to_end(&mut bytes)?
+pub(super) fn read_input(file: &Path, streams: &mut Streams<'_>) -> io::Result<Input> {
+    let source: &mut dyn Read = if file.as_os_str() == "-" {
+        streams.input
     } else {
-        fs::File::open(file)?
-            .take(MAX_BYTES + 1)
-            .read_to_end(&mut bytes)?
+        &mut fs::File::open(file)?
     };
-    if u64::try_from(size).is_ok_and(|size| size > MAX_BYTES) {
-        return Err(io::Error::other(format!(
-            "is larger than {MAX_BYTES} bytes"
-        )));
+    let mut bytes = Vec::new();
+    if source.take(MAX_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_BYTES {
+        let why = format!("is larger than {MAX_BYTES} bytes");
+        return Err(io::Error::other(why));
     }
-    Ok(Input {
-        name: file.display().to_string(),
-        text: decode_text(bytes)?,
-    })
+    let (name, text) = (file.display().to_string(), decode_text(bytes)?);
+    Ok(Input { name, text })
 }
 
-/// Decodes the text of a file in UTF-8, or in UTF-16, which older shells of Windows write for `kubectl get … >
-/// file`.
+/// Decodes UTF-8, or UTF-16, which older shells of Windows write for `kubectl get … > file`.
 fn decode_text(bytes: Vec<u8>) -> io::Result<String> {
     let unit: fn([u8; 2]) -> u16 = match bytes.get(..2) {
         Some([0xff, 0xfe]) => u16::from_le_bytes,
@@ -173,211 +170,172 @@ pub fn validate(inputs: &[Input]) -> Report {
             Err(error) => report.unreadable.push(error),
         }
     }
-    let mut findings: Vec<Vec<Finding>> = vec![Vec::new(); documents.len()];
     let mut server = Server::new();
-    let mut accepted = Vec::new();
-    let mut secrets = Vec::new();
-    for (document, findings) in documents.iter().zip(&mut findings) {
-        let mut add = |level, complaint| findings.push(Finding::new(document, level, complaint));
-        match server.judge(&document.object) {
+    let (mut accepted, mut secrets, mut complaints) = (Vec::new(), Vec::new(), Vec::new());
+    for document in &documents {
+        let mut faults = match server.judge(&document.object) {
             Verdict::Foreign => {
                 report.foreign.push(document.title());
                 continue;
             }
-            Verdict::Refused(complaints) => {
-                for complaint in complaints {
-                    add(Level::Error, complaint);
-                }
-            }
-            Verdict::Accepted(object, mut complaints) => {
+            Verdict::Refused(faults) => faults,
+            Verdict::Accepted(object, mut faults) => {
                 match kind(&document.object) {
-                    "Ingestor" => match serde_json::from_value(object) {
+                    "Ingestor" => match parse(object) {
                         Ok(ingestor) => accepted.push(Accepted { document, ingestor }),
                         // The server's own words come first.
-                        Err(_) if !complaints.is_empty() => {}
-                        Err(error) => complaints.push(Complaint::whole_object(error.to_string())),
+                        Err(_) if !faults.is_empty() => {}
+                        Err(fault) => faults.push(fault),
                     },
-                    "Destination" => complaints.extend(destination_fault(object)),
-                    "RemediationRule" => complaints.extend(rule_fault(object)),
-                    "ZenAgentRemediation" => complaints.extend(remediation_fault(object)),
+                    "Destination" => faults.extend(check_destination(object).err()),
+                    "RemediationRule" => faults.extend(check_rule(object).err()),
+                    "ZenAgentRemediation" => faults.extend(check_remediation(object).err()),
                     "Secret" => secrets.push(document),
-                    "Namespace" => complaints.extend(namespace_faults(&document.object)),
+                    "Namespace" => faults.extend(namespace_faults(&document.object)),
                     _ => {}
                 }
-                for complaint in complaints {
-                    add(Level::Error, complaint);
-                }
+                faults
             }
-        }
-        for (field, new_name) in document.renamed() {
-            let message = format!(
-                "kubectl reads this name as {new_name}, since it has no quotes: put it in quotes"
-            );
-            add(Level::Warning, Complaint { field, message });
-        }
-        for field in document.needing_quotes() {
-            let message =
-                "kubectl can't read a `?` within { } or [ ]: put the value in quotes".to_owned();
-            add(Level::Error, Complaint { field, message });
-        }
+        };
+        faults.extend(quoting_faults(document));
+        complaints.extend(faults.into_iter().map(|fault| (document, fault)));
         report.checked += 1;
     }
-    let single = accepted.iter().flat_map(|entry| {
-        let parsed = lints::lint_ingestor(&entry.ingestor).into_iter();
-        parsed.map(|(level, complaint)| (entry.document, level, complaint))
-    });
-    let duplicates = duplicate_documents(&documents);
-    for (document, level, complaint) in single
-        .chain(lints::lint_across_documents(&accepted, &secrets))
-        .chain(duplicates)
-    {
-        let index = documents
-            .iter()
-            .position(|candidate| std::ptr::eq(candidate, document));
-        if let Some(findings) = index.and_then(|index| findings.get_mut(index)) {
-            findings.push(Finding::new(document, level, complaint));
-        }
+    complaints.extend(lints::lint(&accepted, &secrets));
+    complaints.extend(duplicate_documents(&documents));
+    for document in &documents {
+        let about_it = complaints.extract_if(.., |(about, _)| ptr::eq(*about, document));
+        report
+            .findings
+            .extend(about_it.map(|(_, complaint)| complaint.locate(document)));
     }
-    report.findings = findings.into_iter().flatten().collect();
     report
 }
 
-pub(crate) fn kind(object: &serde_json::Value) -> &str {
+pub(crate) fn kind(object: &Value) -> &str {
     text_at(object, "/kind")
 }
 
-/// Returns the first fault in the CEL expressions or the signature of a Destination.
-fn destination_fault(object: serde_json::Value) -> Option<Complaint> {
-    let spec = match serde_json::from_value::<Destination>(object) {
-        Ok(destination) => destination.spec,
-        Err(error) => return Some(Complaint::whole_object(error.to_string())),
-    };
-    if let Err((field, error)) = Rules::new(&spec) {
-        return Some(Complaint {
-            field: format!("spec.{field}"),
-            message: error.to_string(),
-        });
-    }
-    let sign = spec.webhook?.sign?;
-    sign.mtls.is_some().then(|| Complaint {
-        field: "spec.webhook.sign".to_owned(),
-        message: "can't be mtls: gateways show receivers no certificate".to_owned(),
-    })
+fn parse<K: DeserializeOwned>(object: Value) -> Result<K, Complaint> {
+    serde_json::from_value(object).map_err(|why| error("", why))
 }
 
-/// Returns the first fault in the patch or the CEL expression of a remediation.
-fn remediation_fault(object: serde_json::Value) -> Option<Complaint> {
-    match serde_json::from_value::<ZenAgentRemediation>(object) {
-        Ok(one) => action_fault(&one.spec.action, one.spec.verify.as_ref()),
-        Err(error) => Some(Complaint::whole_object(error.to_string())),
-    }
-}
-
-/// Returns the first fault in the patch or the CEL expressions of a `RemediationRule`.
-fn rule_fault(object: serde_json::Value) -> Option<Complaint> {
-    let spec = match serde_json::from_value::<RemediationRule>(object) {
-        Ok(rule) => rule.spec,
-        Err(error) => return Some(Complaint::whole_object(error.to_string())),
-    };
-    let wrong = remedy::rules::Rule::new(&spec).err();
-    let wrong = wrong.map(|(field, error)| Complaint {
-        field: format!("spec.{field}"),
-        message: error.to_string(),
+/// Returns the places that `kubectl` reads in another way than was meant, or not at all, for lack of quotes.
+fn quoting_faults(document: &Document) -> Vec<Complaint> {
+    let renamed = document.renamed().into_iter().map(|(field, name)| {
+        let why =
+            format!("kubectl reads this name as {name}, since it has no quotes: put it in quotes");
+        warning(field, why)
     });
-    wrong.or_else(|| action_fault(&spec.action.change, spec.verify.as_ref()))
-}
-
-fn action_fault(action: &Action, verify: Option<&Verify>) -> Option<Complaint> {
-    let patch = action.patch.as_deref().map(remedy::plan::read);
-    if let Some(Err(refusal)) = patch {
-        return Some(Complaint::whole_object(refusal.message));
-    }
-    let error = remedy::verify::compile(verify?).err()?;
-    Some(Complaint {
-        field: "spec.verify.expression".to_owned(),
-        message: error.to_string(),
-    })
-}
-
-/// Returns the faults in the annotations of a Namespace that limit the webhook requests to all its Ingestors, for
-/// example their number per second.
-fn namespace_faults(namespace: &serde_json::Value) -> Vec<Complaint> {
-    let annotations = namespace.pointer("/metadata/annotations").cloned();
-    let annotations = annotations.and_then(|value| serde_json::from_value(value).ok());
-    let complaint = tenant::complaints(&annotations.unwrap_or_default()).into_iter();
-    complaint
-        .map(|complaint| Complaint {
-            field: "metadata.annotations".to_owned(),
-            message: complaint.to_string(),
-        })
+    let why = "kubectl can't read a `?` within { } or [ ]: put the value in quotes";
+    let unreadable = document.needing_quotes().into_iter();
+    renamed
+        .chain(unreadable.map(|field| error(field, why)))
         .collect()
 }
 
+/// Checks the CEL expressions and the signature of a Destination.
+fn check_destination(object: Value) -> Result<(), Complaint> {
+    let spec = parse::<Destination>(object)?.spec;
+    Rules::new(&spec).map_err(|(field, why)| error(format!("spec.{field}"), why))?;
+    if spec.webhook.and_then(|hook| hook.sign?.mtls).is_some() {
+        let why = "can't be mtls: gateways show receivers no certificate";
+        return Err(error("spec.webhook.sign", why));
+    }
+    Ok(())
+}
+
+fn check_remediation(object: Value) -> Result<(), Complaint> {
+    let spec = parse::<ZenAgentRemediation>(object)?.spec;
+    check_action(&spec.action, spec.verify.as_ref())
+}
+
+fn check_rule(object: Value) -> Result<(), Complaint> {
+    let spec = parse::<RemediationRule>(object)?.spec;
+    remedy::rules::Rule::new(&spec).map_err(|(field, why)| error(format!("spec.{field}"), why))?;
+    check_action(&spec.action.change, spec.verify.as_ref())
+}
+
+/// Checks the patch of a remediation, and the CEL expression that verifies its effect.
+fn check_action(action: &Action, verify: Option<&Verify>) -> Result<(), Complaint> {
+    if let Some(patch) = &action.patch {
+        remedy::plan::read(patch).map_err(|refusal| error("", refusal.message))?;
+    }
+    if let Some(verify) = verify {
+        remedy::verify::compile(verify).map_err(|why| error("spec.verify.expression", why))?;
+    }
+    Ok(())
+}
+
+/// Returns the faults in the annotations by which a Namespace limits the requests to its Ingestors.
+fn namespace_faults(namespace: &Value) -> Vec<Complaint> {
+    let annotations = namespace.pointer("/metadata/annotations").cloned();
+    let annotations = annotations.and_then(|value| serde_json::from_value(value).ok());
+    let faults = tenant::complaints(&annotations.unwrap_or_default());
+    let complaint = |why| error("metadata.annotations", why);
+    faults.into_iter().map(complaint).collect()
+}
+
 /// Returns the documents that describe the same object as an earlier document.
-fn duplicate_documents(documents: &[Document]) -> Vec<(&Document, Level, Complaint)> {
-    let mut first: BTreeMap<String, &Document> = BTreeMap::new();
-    let mut found = Vec::new();
+fn duplicate_documents(documents: &[Document]) -> Vec<(&Document, Complaint)> {
+    let mut first_by_key = BTreeMap::new();
+    let mut duplicates = Vec::new();
     for document in documents {
-        let text = |pointer| {
-            document
-                .object
-                .pointer(pointer)
-                .and_then(serde_json::Value::as_str)
-        };
+        let object = &document.object;
+        let text = |pointer| object.pointer(pointer).and_then(Value::as_str);
         let (Some(version), Some(name)) = (text("/apiVersion"), text("/metadata/name")) else {
             continue;
         };
         let namespace = text("/metadata/namespace").unwrap_or(DEFAULT_NAMESPACE);
         let group = version.split_once('/').map_or("", |(group, _)| group);
-        let key = format!("{group}/{}/{namespace}/{name}", kind(&document.object));
-        match first.get(&key) {
-            None => {
-                first.insert(key, document);
-            }
-            // Files that can be applied by themselves each have their namespace.
-            Some(earlier) if kind(&document.object) == "Namespace" && earlier.object == document.object => {}
-            Some(earlier) => found.push((
-                document,
-                Level::Error,
-                Complaint {
-                    field: "metadata.name".to_owned(),
-                    message: format!(
-                        "document {} of {} is the same object: what is applied last replaces the other",
-                        earlier.number, earlier.file
-                    ),
-                },
-            )),
+        let key = format!("{group}/{}/{namespace}/{name}", kind(object));
+        let first = *first_by_key.entry(key).or_insert(document);
+        // Files that can be applied by themselves each have their namespace.
+        let is_same_namespace = kind(object) == "Namespace" && first.object == *object;
+        if !ptr::eq(first, document) && !is_same_namespace {
+            let why = format!(
+                "document {} of {} is the same object: what is applied last replaces the other",
+                first.number, first.file
+            );
+            duplicates.push((document, error("metadata.name", why)));
         }
     }
-    found
+    duplicates
+}
+
+fn error(field: impl Into<String>, message: impl ToString) -> Complaint {
+    Complaint::new(Level::Error, field, message)
+}
+
+fn warning(field: impl Into<String>, message: impl ToString) -> Complaint {
+    Complaint::new(Level::Warning, field, message)
 }
 
 impl Complaint {
-    fn whole_object(message: String) -> Self {
+    fn new(level: Level, field: impl Into<String>, message: impl ToString) -> Self {
         Self {
-            field: String::new(),
-            message,
+            level,
+            field: field.into(),
+            message: message.to_string(),
         }
     }
-}
 
-impl Finding {
-    fn new(document: &Document, level: Level, complaint: Complaint) -> Self {
-        Self {
+    /// Makes a finding of the complaint, with the place of its field in `document`.
+    fn locate(self, document: &Document) -> Finding {
+        Finding {
             file: document.file.clone(),
             document: document.number,
             object: document.title(),
-            level,
-            line: document.line(&complaint.field),
-            field: complaint.field,
-            message: complaint.message,
+            level: self.level,
+            line: document.line(&self.field),
+            field: self.field,
+            message: self.message,
         }
     }
 }
 
 impl Report {
-    /// Returns the exit code for the report. 0: all documents are valid; 1: some are invalid; 2: a file can't be
-    /// read.
+    /// Returns the exit code. 0: all documents are valid; 1: some are invalid; 2: a file can't be read.
     #[must_use]
     pub fn exit(&self) -> Exit {
         if !self.unreadable.is_empty() {
@@ -389,26 +347,21 @@ impl Report {
         }
     }
 
+    pub(crate) fn errors(&self) -> impl Iterator<Item = &Finding> {
+        let findings = self.findings.iter();
+        findings.filter(|finding| finding.level == Level::Error)
+    }
+
     fn is_valid(&self, document: &Document) -> bool {
-        let is_about = |finding: &&Finding| {
-            (&finding.file, finding.document) == (&document.file, document.number)
-        };
-        let mut findings = self.findings.iter().filter(is_about);
-        !findings.any(|finding| finding.level == Level::Error)
+        let mut errors = self.errors();
+        !errors.any(|error| error.file == document.file && error.document == document.number)
     }
 
     /// Returns the number of invalid documents.
     #[must_use]
     pub fn invalid(&self) -> usize {
-        let mut places: Vec<(&str, usize)> = self
-            .findings
-            .iter()
-            .filter(|finding| finding.level == Level::Error)
-            .map(|finding| (finding.file.as_str(), finding.document))
-            .collect();
-        places.sort_unstable();
-        places.dedup();
-        places.len()
+        let places = self.errors().map(|error| (&error.file, error.document));
+        places.collect::<BTreeSet<_>>().len()
     }
 }
 
@@ -444,11 +397,8 @@ impl fmt::Display for Report {
             )?;
         }
         let invalid = self.invalid();
-        writeln!(
-            f,
-            "{} valid, {invalid} invalid",
-            self.checked.saturating_sub(invalid)
-        )
+        let valid = self.checked.saturating_sub(invalid);
+        writeln!(f, "{valid} valid, {invalid} invalid")
     }
 }
 

@@ -12,7 +12,11 @@ mod causes;
 pub(super) mod lookup;
 mod report;
 
-use std::{fs, net::SocketAddr, path::PathBuf};
+use std::{
+    fs,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+};
 
 use http::{HeaderName, HeaderValue, Method, header};
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
@@ -29,8 +33,7 @@ use command::{Environment, Exit, Failure, Streams, connection, output::Format, r
 use endpoint::routes::Endpoint;
 use verify::{EndpointInfo, Request, SecretBytes, Unusable, Verifier};
 
-/// Environment variable that may hold the secret for verifying a request: other users of the machine see flags, but
-/// not variables.
+/// Variable that may hold the secret: other users of the machine see flags, but not variables.
 const SECRET_VARIABLE: &str = "ZEN_VERIFY_SECRET";
 
 /// The arguments of `zen-fabric verify`.
@@ -92,8 +95,8 @@ pub struct Args {
 }
 
 fn parse_time_flag(text: &str) -> Result<i64, String> {
-    let wrong = || "write a time such as 2026-01-31T12:00:00Z, or a Unix time".to_owned();
-    capture::parse_time(text).ok_or_else(wrong)
+    let hint = || "write a time such as 2026-01-31T12:00:00Z, or a Unix time".to_owned();
+    capture::parse_time(text).ok_or_else(hint)
 }
 
 pub async fn run(
@@ -119,9 +122,7 @@ fn read_capture(args: &Args, streams: &mut Streams<'_>) -> Result<CapturedReques
             if path.as_os_str() == "-" {
                 streams.input.read_to_end(&mut text)?;
             } else {
-                let unreadable =
-                    |error| Failure::usage(format!("read {}: {error}", path.display()));
-                text = fs::read(path).map_err(unreadable)?;
+                text = read_file(path)?;
             }
             CapturedRequest::read(&text).map_err(Failure::usage)?
         }
@@ -172,21 +173,19 @@ fn trim_added_line_end(captured: &mut CapturedRequest) {
 
 /// Returns the secrets that the user has given by flags or by the environment variable.
 fn given_secrets(args: &Args, environment: &Environment) -> Result<Vec<SecretBytes>, Failure> {
-    let read = |path: &PathBuf| {
-        let bytes = fs::read(path);
-        let unreadable = |error| Failure::usage(format!("read {}: {error}", path.display()));
-        bytes.map(secret).map_err(unreadable)
-    };
-    let files: Vec<_> = args
-        .secret_file
-        .iter()
-        .map(read)
-        .collect::<Result<_, _>>()?;
-    let variable = command::variable(environment, SECRET_VARIABLE);
-    let variable = variable.filter(|_| files.is_empty()).map(secret);
-    Ok(files.into_iter().chain(variable).collect())
+    if args.secret_file.is_empty() {
+        let variable = command::variable(environment, SECRET_VARIABLE);
+        return Ok(variable.map(secret).into_iter().collect());
+    }
+    let files = args.secret_file.iter();
+    files.map(|path| read_file(path).map(secret)).collect()
 }
 
+fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
+    request::read_file(path).map_err(|failure| failure.exiting(Exit::Usage))
+}
+
+/// Looks up the Ingestor and its keys, and judges the request as its endpoint would.
 async fn judge_capture(
     args: &Args,
     mut captured: CapturedRequest,
@@ -202,10 +201,8 @@ async fn judge_capture(
     let path = endpoint_of(&target);
     let now = SystemClock.now().0.div_euclid(1_000);
     let now = captured.sent_at.unwrap_or(now);
-    let found = objects
-        .find_ingestor(args.ingestor.as_deref(), path)
-        .await?;
-    let Some(ingestor) = found else {
+    let reference = args.ingestor.as_deref();
+    let Some(ingestor) = objects.find_ingestor(reference, path).await? else {
         let why = format!("no Ingestor has the path {target}: the gateway answers 404");
         return Ok(Report::new("none", now).with(Check::route(Err(why))));
     };
@@ -300,10 +297,7 @@ fn add_checks(
     report
 }
 
-/// Reads a captured request in any of the supported forms.
-///
-/// # Errors
-/// The text has none of these forms, or lacks the body.
+/// Reads a captured request in any of the supported forms, which must have its body.
 pub(super) fn parse_capture(text: &[u8]) -> Result<CapturedRequest, String> {
     let mut captured = CapturedRequest::read(text).map_err(|error| error.to_string())?;
     let length = captured.headers.get(header::CONTENT_LENGTH);
@@ -328,8 +322,7 @@ pub(super) fn endpoint_of(target: &str) -> Option<(&str, &str)> {
     path.strip_prefix("/hooks/")?.split_once('/')
 }
 
-/// Checks whether the captured request was sent to the Ingestor's endpoint. A request that was captured elsewhere
-/// has another path.
+/// Checks whether the request was sent to the Ingestor's endpoint. `path` is `None` if it was captured elsewhere.
 fn check_route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String, String> {
     let own_path = paths::path_of(ingestor);
     let (namespace, name) =
@@ -366,9 +359,7 @@ fn build_verifier(
     verifier.map_err(|error: Unusable| error.to_string())
 }
 
-/// Returns the part of the webhook endpoint's URL before the path, such as `https://hooks.example.com`. It comes
-/// from the flag `--public-url`, or else from the Ingestor's status, or else from the recorded request that is
-/// checked. Empty if none has it.
+/// Returns the endpoint's URL before the path: by the flag, else the Ingestor's status, else the capture; or nothing.
 fn public_url(args: &Args, ingestor: &Ingestor, captured: &CapturedRequest) -> String {
     let status = ingestor.status.as_ref();
     let endpoint = status.and_then(|status| status.endpoint.as_deref());
@@ -383,8 +374,7 @@ fn public_url(args: &Args, ingestor: &Ingestor, captured: &CapturedRequest) -> S
         .unwrap_or_default()
 }
 
-/// Returns whether a URL has an IP address and a port instead of a host name. The URL of a gateway is of this form
-/// until somebody sets its public URL.
+/// Returns whether a URL has an IP address and a port, as a gateway's has until somebody sets its public URL.
 fn has_ip_host(url: &str) -> bool {
     let host = url.split_once("://").map(|(_, host)| host);
     host.is_some_and(|host| host.parse::<SocketAddr>().is_ok())

@@ -8,8 +8,7 @@ use api::ingestor::Field;
 /// Delimiters of expressions in the templates of other tools, which users write by mistake.
 const TEMPLATES: [(&str, &str); 3] = [("{{", "}}"), ("$(", ")"), ("${", "}")];
 
-/// Finds constants of the field `path` that were probably meant as expressions, such as `body.kind`, `$(body.kind)`
-/// and `{{ .body.kind }}`.
+/// Finds constants of the field at `path` that look like expressions: `body.kind`, `$(body.kind)`, `{{ .body.kind }}`.
 pub(super) fn find(path: &str, field: &Field, scope: Scope) -> Vec<Finding> {
     let plain = [("value", &field.value), ("default", &field.default)];
     let plain = plain
@@ -53,7 +52,7 @@ fn reads_event(text: &str, scope: Scope) -> bool {
     let lookups = Program::compile(text, scope).map(|program| program.lookups());
     // `source` and `now` have no fields.
     let has_fields = |variable| !matches!(variable, Variable::Source | Variable::Now);
-    lookups.is_ok_and(|all| all.iter().any(|lookup| has_fields(lookup.variable)))
+    lookups.is_ok_and(|lookups| lookups.iter().any(|lookup| has_fields(lookup.variable)))
 }
 
 #[cfg(test)]
@@ -77,14 +76,10 @@ mod tests {
                 ..Field::default()
             };
             let found = find("normalize.eventType", &field, Scope::REQUEST);
-            let [told] = &found[..] else {
-                panic!("{text}: {found:?}");
-            };
-            assert_eq!(told.field, "normalize.eventType.value");
-            assert!(
-                told.why.ends_with(&format!("`expression: {expression}`")),
-                "{told:?}"
-            );
+            assert_eq!(found.len(), 1, "{text}: {found:?}");
+            assert_eq!(found[0].field, "normalize.eventType.value");
+            let advice = format!("`expression: {expression}`");
+            assert!(found[0].why.ends_with(&advice), "{found:?}");
         }
         let field = Field {
             expression: Some("body.kind".to_owned()),
@@ -94,7 +89,7 @@ mod tests {
         };
         let found = |scope| {
             let found = find("a", &field, scope).into_iter();
-            found.map(|one| one.field).collect::<Vec<_>>()
+            found.map(|finding| finding.field).collect::<Vec<_>>()
         };
         assert_eq!(found(Scope::REQUEST), ["a.default"]);
         let scope = Scope::REQUEST.with(Variable::Item);

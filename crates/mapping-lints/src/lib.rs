@@ -60,7 +60,7 @@ pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
     }
     for (index, text) in spec.dedup.fields.iter().enumerate() {
         let path = format!("dedup.fields[{index}]");
-        // A field of the Observation is written without `why_event_field_absent`.
+        // Here a field of the Observation is written without `event.`.
         match text.strip_prefix("details.") {
             Some(detail) if normalize.details.contains_key(detail) => {}
             Some(detail) => findings.push(Finding {
@@ -124,15 +124,14 @@ impl LintContext<'_> {
         // One that doesn't compile has its own error.
         let program = Program::compile(text, scope).ok();
         let lookups = program.iter().flat_map(Program::lookups);
-        lookups
-            .filter_map(|lookup| {
-                Some(Finding {
-                    field: path.to_owned(),
-                    why: self.why_absent(&lookup)?,
-                    fatal: is_needed && lookup.needed,
-                })
+        let finding = |lookup: Lookup| {
+            Some(Finding {
+                field: path.to_owned(),
+                why: self.why_absent(&lookup)?,
+                fatal: is_needed && lookup.needed,
             })
-            .collect()
+        };
+        lookups.filter_map(finding).collect()
     }
 
     /// Returns why no event has the value that an expression reads with `lookup`. `None`: an event may have it.
@@ -145,16 +144,16 @@ impl LintContext<'_> {
                     return source.lacks_field(name);
                 }
                 let types = &self.endpoint?.content_types;
-                let is_text = types.iter().all(|media_type| {
-                    !media::is_json(media_type) && media_type != "application/x-www-form-urlencoded"
-                });
-                is_text.then(|| {
-                    format!(
-                        "the body is a text where contentTypes is {}: {}",
-                        types.join(", "),
-                        advice_for_text_body(types, name)
-                    )
-                })
+                let has_fields = |name: &String| {
+                    media::is_json(name) || name == "application/x-www-form-urlencoded"
+                };
+                if types.iter().any(has_fields) {
+                    return None;
+                }
+                let (list, advice) = (types.join(", "), advice_for_text_body(types, name));
+                Some(format!(
+                    "the body is a text where contentTypes is {list}: {advice}"
+                ))
             }
             Variable::Event => self.why_event_field_absent(lookup, name),
             Variable::Query | Variable::QueryValues => self
@@ -194,11 +193,8 @@ impl LintContext<'_> {
         let why_never_equal = |canonical: fn(&str) -> Option<&'static str>| {
             let mut compared = lookup.compared.iter().map(|word| &**word);
             let word = compared.find(|word| canonical(word) != Some(*word))?;
-            let hint = canonical(word).map(|word| format!(": write '{word}'"));
-            Some(format!(
-                "event.{name} is never '{word}'{}",
-                hint.unwrap_or_default()
-            ))
+            let hint = canonical(word).map_or_else(String::new, |word| format!(": write '{word}'"));
+            Some(format!("event.{name} is never '{word}'{hint}"))
         };
         match name {
             "severity" => {
@@ -231,10 +227,8 @@ fn advice_for_text_body(types: &[String], name: &str) -> String {
             r#"the field {name} of a form is body.split('name="{name}"')[1].split('\r\n\r\n')[1].split('\r\n--')[0]"#
         );
     }
-    if types
-        .iter()
-        .any(|media| media.ends_with("/xml") || media.ends_with("+xml"))
-    {
+    let is_xml = |media: &String| media.ends_with("/xml") || media.ends_with("+xml");
+    if types.iter().any(is_xml) {
         return format!("the element {name} is body.split('<{name}>')[1].split('</{name}>')[0]");
     }
     format!("a field of JSON in it is json.decode(body).{name}")
@@ -244,8 +238,7 @@ fn unknown_detail(name: &str) -> String {
     format!("normalize.details makes no {name}, so that no event has it")
 }
 
-/// Finds the texts that the expression of the field `name` can return and that aren't valid there, such as a
-/// misspelled severity.
+/// Finds the texts that the expression of the field `name` can return and that aren't valid there.
 fn lint_vocabulary(name: &str, field: &Field, is_known: fn(&str) -> bool) -> Vec<Finding> {
     let program = field.expression.as_deref();
     let scope = Scope::REQUEST.with(Variable::Item);
@@ -283,7 +276,11 @@ mod tests {
 
     use super::*;
 
-    fn found(change: impl Fn(&mut Value)) -> Vec<(String, bool)> {
+    const FATAL: bool = true;
+    const MINOR: bool = false;
+
+    /// Lints an Ingestor with a webhook, after putting values at paths of its spec.
+    fn lint(changes: &[(&str, Value)]) -> Vec<Finding> {
         let mut object = json!({
             "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
             "metadata": { "name": "a", "namespace": "team" },
@@ -293,197 +290,104 @@ mod tests {
                 } },
                 "normalize": {
                     "category": { "value": "security" }, "severity": { "value": "info" },
-                    "eventType": { "value": "x" }, "details": { "rule": { "expression": "body.rule" } },
+                    "eventType": { "value": "x" }, "details": { "rule": { "value": "x" } },
                 },
             },
         });
-        change(&mut object["spec"]);
+        for (path, value) in changes {
+            let names = path.split('.');
+            *names.fold(&mut object["spec"], |parent, name| &mut parent[name]) = value.clone();
+        }
         let ingestor: Ingestor = serde_json::from_value(object).unwrap();
-        let endpoint = Endpoint::of(&ingestor).ok();
-        let found = find(&ingestor, endpoint.as_ref()).into_iter();
-        found
-            .map(|one| (format!("{}: {}", one.field, one.why), one.fatal))
-            .collect()
+        find(&ingestor, Endpoint::of(&ingestor).ok().as_ref())
     }
 
-    /// Returns mistakes for the test to put into an Ingestor's spec: path, value, a part of the expected finding,
-    /// and whether the finding is fatal.
-    fn cases() -> Vec<(&'static str, Value, &'static str, bool)> {
-        vec![
-            (
-                "/normalize/eventType",
-                json!({ "expression": "headers['X-GitHub-Event']" }),
-                "headers['x-github-event']",
-                true,
-            ),
-            (
-                "/normalize/eventType",
-                json!({ "expression": "headers['X-Type']", "default": "x" }),
-                "in lower case",
-                false,
-            ),
-            (
-                "/normalize/severity",
-                json!({ "expression": "headers['x-key']" }),
-                "carries a credential",
-                true,
-            ),
-            (
-                "/normalize/severity",
-                json!({ "expression": "'hihg'" }),
-                "no severity that is known",
-                true,
-            ),
-            (
-                "/normalize/severity",
-                json!({ "expression": "has(body.a) ? 'hihg' : 'low'" }),
-                "'hihg'",
-                false,
-            ),
-            (
-                "/normalize/details/x",
-                json!({ "expression": "headers.?Accept" }),
-                "headers['accept']",
-                false,
-            ),
-            (
-                "/filters",
-                json!([{ "name": "a", "keepIf": "event.severity != 'WARNING'" }]),
-                "write 'medium'",
-                false,
-            ),
-            (
-                "/filters",
-                json!([{ "name": "a", "keepIf": "event.category in ['Security']" }]),
-                "write 'security'",
-                false,
-            ),
-            (
-                "/filters",
-                json!([{ "name": "a", "keepIf": "event.details.image == 'x'" }]),
-                "makes no image",
-                false,
-            ),
-            (
-                "/filters",
-                json!([{ "name": "a", "keepIf": "has(event.type)" }]),
-                "event has no type",
-                false,
-            ),
-            (
-                "/filters",
-                json!([{ "name": "a", "keepIf": "event.resource.kind == 'Pod'" }]),
-                "no resource",
-                false,
-            ),
-            (
-                "/dedup",
-                json!({ "strategy": "fingerprint", "fields": ["details.image"] }),
-                "makes no image",
-                false,
-            ),
-            (
-                "/explode",
-                json!("size(body.items)"),
-                "never gives a list",
-                true,
-            ),
-        ]
+    /// Lints an Ingestor with this source and this expression for `eventType`.
+    fn lint_type(source: &Value, expression: &str) -> Vec<Finding> {
+        let field = json!({ "expression": expression });
+        lint(&[("source", source.clone()), ("normalize.eventType", field)])
     }
 
-    fn put(spec: &mut Value, at: &str, value: &Value) {
-        let mut place = spec;
-        for name in at.trim_start_matches('/').split('/') {
-            place = &mut place[name];
-        }
-        *place = value.clone();
-    }
-
-    #[test]
-    fn impossible_lookups_are_found() {
-        assert_eq!(found(|_| {}), []);
-        for (at, value, told, fatal) in cases() {
-            let found = found(|spec| put(spec, at, &value));
-            assert_eq!(found.len(), 1, "{value}: {found:?}");
-            assert!(found[0].0.contains(told), "{found:?}");
-            assert_eq!(found[0].1, fatal, "{found:?}");
-        }
-    }
-
-    #[test]
-    fn log_line_has_its_origin() {
-        let told = |expression: &str| {
-            found(|spec| {
-                spec["source"] = json!({ "logs": { "podSelector": "app" } });
-                let expression = json!({ "expression": expression });
-                put(spec, "/normalize/details/x", &expression);
-                put(spec, "/normalize/details/rule", &json!({ "value": "x" }));
-            })
-        };
-        for header in ["pod", "container", "time", "cut"] {
-            assert_eq!(told(&format!("headers.?{header}")), []);
-        }
-        assert_eq!(told("headers.?change").len(), 1);
-    }
-
-    #[test]
-    fn object_has_no_request() {
-        let told = |expression: &str| {
-            found(|spec| {
-                spec["source"] = json!({ "informer": { "version": "v1", "resource": "pods" } });
-                let expression = json!({ "expression": expression });
-                put(spec, "/normalize/eventType", &expression);
-            })
-        };
-        assert_eq!(told("'pod_' + body.status.phase"), []);
-        for (expression, why) in [
-            ("headers['x-github-event']", "has no header"),
-            ("query.kind", "has no query"),
-        ] {
-            let found = told(expression);
-            assert!(
-                matches!(&found[..], [(told, true)] if told.contains(why)),
-                "{found:?}"
-            );
-        }
-    }
-
-    #[test]
-    fn log_line_has_pod_but_no_fields() {
-        let told = |expression: &str| {
-            found(|spec| {
-                spec["normalize"].as_object_mut().unwrap().remove("details");
-                spec["source"] = json!({ "logs": { "podSelector": "app=web" } });
-                let expression = json!({ "expression": expression });
-                put(spec, "/normalize/eventType", &expression);
-            })
-        };
-        assert_eq!(told("body.contains('x') ? headers.pod : headers.time"), []);
-        let found = told("body.level");
+    #[track_caller]
+    fn assert_only(findings: Vec<Finding>, part: &str, fatal: bool) {
+        let is_expected = |finding: &Finding| finding.why.contains(part) && finding.fatal == fatal;
         assert!(
-            matches!(&found[..], [(told, true)] if told.contains("json.decode(body).level")),
-            "{found:?}"
+            matches!(&findings[..], [only] if is_expected(only)),
+            "{findings:?}"
         );
     }
 
     #[test]
+    fn impossible_mappings_are_found() {
+        let mapping = |field: &str, expression: &str| {
+            let path = format!("normalize.{field}");
+            lint(&[(&path, json!({ "expression": expression }))])
+        };
+        assert_eq!(mapping("details.rule", "body.rule"), []);
+        let upper_case = mapping("eventType", "headers['X-GitHub-Event']");
+        assert_only(upper_case, "headers['x-github-event']", FATAL);
+        let with_default = json!({ "expression": "headers['X-Type']", "default": "x" });
+        let with_default = lint(&[("normalize.eventType", with_default)]);
+        assert_only(with_default, "in lower case", MINOR);
+        let credential = mapping("severity", "headers['x-key']");
+        assert_only(credential, "carries a credential", FATAL);
+        let misspelled = mapping("severity", "'hihg'");
+        assert_only(misspelled, "no severity that is known", FATAL);
+        let sometimes = mapping("severity", "has(body.a) ? 'hihg' : 'low'");
+        assert_only(sometimes, "'hihg'", MINOR);
+        let detail = mapping("details.x", "headers.?Accept");
+        assert_only(detail, "headers['accept']", MINOR);
+        let dedup = json!({ "strategy": "fingerprint", "fields": ["details.image"] });
+        assert_only(lint(&[("dedup", dedup)]), "makes no image", MINOR);
+        let explode = lint(&[("explode", json!("size(body.items)"))]);
+        assert_only(explode, "never gives a list", FATAL);
+    }
+
+    #[test]
+    fn impossible_filters_are_found() {
+        for (keep_if, part) in [
+            ("event.severity != 'WARNING'", "write 'medium'"),
+            ("event.category in ['Security']", "write 'security'"),
+            ("event.details.image == 'x'", "makes no image"),
+            ("has(event.type)", "event has no type"),
+            ("event.resource.kind == 'Pod'", "no resource"),
+        ] {
+            let filters = json!([{ "name": "a", "keepIf": keep_if }]);
+            assert_only(lint(&[("filters", filters)]), part, MINOR);
+        }
+        let filters = json!([{ "name": "a", "keepIf": "event.details.rule == 'x'" }]);
+        assert_eq!(lint(&[("filters", filters)]), []);
+    }
+
+    #[test]
+    fn object_has_no_request() {
+        let pods = json!({ "informer": { "version": "v1", "resource": "pods" } });
+        assert_eq!(lint_type(&pods, "'pod_' + body.status.phase"), []);
+        let header = lint_type(&pods, "headers['x-github-event']");
+        assert_only(header, "has no header", FATAL);
+        assert_only(lint_type(&pods, "query.kind"), "has no query", FATAL);
+    }
+
+    #[test]
+    fn log_line_has_its_origin_but_no_fields() {
+        let logs = json!({ "logs": { "podSelector": "app=web" } });
+        for header in ["pod", "container", "time", "cut"] {
+            assert_eq!(lint_type(&logs, &format!("headers.?{header}")), []);
+        }
+        assert_eq!(lint_type(&logs, "headers.?change").len(), 1);
+        let either = "body.contains('x') ? headers.pod : headers.time";
+        assert_eq!(lint_type(&logs, either), []);
+        let field = lint_type(&logs, "body.level");
+        assert_only(field, "json.decode(body).level", FATAL);
+    }
+
+    #[test]
     fn text_body_needs_json_decode() {
-        let plain = |expression: &'static str| {
-            move |spec: &mut Value| {
-                put(spec, "/source/webhook/contentTypes", &json!(["text/plain"]));
-                put(spec, "/normalize/details", &json!({}));
-                put(
-                    spec,
-                    "/normalize/eventType",
-                    &json!({ "expression": expression }),
-                );
-            }
-        };
-        let [(told, fatal)] = &found(plain("body.Type"))[..] else {
-            panic!()
-        };
-        assert!(told.contains("json.decode(body).Type") && *fatal, "{told}");
-        assert_eq!(found(plain("json.decode(body).Type")), []);
+        let text =
+            json!({ "webhook": { "auth": [{ "none": {} }], "contentTypes": ["text/plain"] } });
+        let field = lint_type(&text, "body.Type");
+        assert_only(field, "json.decode(body).Type", FATAL);
+        assert_eq!(lint_type(&text, "json.decode(body).Type"), []);
     }
 
     #[test]
@@ -494,8 +398,8 @@ mod tests {
             ("application/xml", "<a><kind>play</kind></a>"),
             ("application/rss+xml", "<a><kind>play</kind></a>"),
         ] {
-            let told = advice_for_text_body(&[content_type.to_owned()], "kind");
-            let (_, advice) = told.split_once(" is ").unwrap();
+            let advice = advice_for_text_body(&[content_type.to_owned()], "kind");
+            let (_, advice) = advice.split_once(" is ").unwrap();
             let compared = format!("{advice} == 'play'");
             let program = Program::compile(&compared, Scope::REQUEST).unwrap();
             let mut inputs = cel::Inputs::default();
@@ -510,111 +414,41 @@ mod tests {
 
     #[test]
     fn provider_mismatches_are_found() {
-        let secret = json!({ "name": "s" });
-        let by = |scheme: &str| json!({ scheme: { "secretRef": secret } });
-        let sns = json!({ "sns": { "topicArns": ["arn:aws:sns:eu-west-1:123456789012:alerts"] } });
-        let hmac = json!({ "hmac": { "secretRef": secret, "header": "x-zm-signature" } });
-        let xml = json!(["application/xml"]);
-        let rows = [
-            (
-                json!([by("github")]),
-                "contentTypes",
-                xml.clone(),
-                "GitHub sends",
-                true,
-            ),
-            (
-                json!([by("stripe")]),
-                "contentTypes",
-                xml.clone(),
-                "Stripe sends",
-                true,
-            ),
-            (
-                json!([by("stripe"), by("shopify")]),
-                "contentTypes",
-                xml,
-                "Stripe sends",
-                false,
-            ),
-            (
-                json!([sns]),
-                "maxBodyBytes",
-                json!(1_000),
-                "text/plain",
-                true,
-            ),
-            (
-                json!([by("twilio")]),
-                "maxBodyBytes",
-                json!(1_000),
-                "urlencoded",
-                false,
-            ),
-            (
-                json!([by("github")]),
-                "methods",
-                json!(["PUT"]),
-                "POST",
-                true,
-            ),
-            (
-                json!([by("github")]),
-                "handshake",
-                json!("slack"),
-                "`slack`",
-                false,
-            ),
-            (
-                json!([by("gitlabToken")]),
-                "handshake",
-                json!("github"),
-                "`github`",
-                false,
-            ),
-            (
-                json!([hmac]),
-                "handshake",
-                json!("zoom"),
-                "v0:{timestamp}:{body}",
-                false,
-            ),
-            (
-                json!([by("bitbucket")]),
-                "idempotency",
-                json!({ "header": "X-Hook-UUID" }),
-                "names none",
-                true,
-            ),
-            (
-                json!([by("shopify")]),
-                "idempotency",
-                json!({ "header": "X-Shopify-Topic" }),
-                "names none",
-                true,
-            ),
-        ];
-        for (auth, field, value, told, fatal) in rows {
-            let found = found(|spec| {
-                put(spec, "/normalize/details", &json!({}));
-                put(spec, "/source/webhook/auth", &auth);
-                put(spec, &format!("/source/webhook/{field}"), &value);
-            });
-            assert_eq!(found.len(), 1, "{auth} {value}: {found:?}");
-            assert!(found[0].0.contains(told), "{found:?}");
-            assert_eq!(found[0].1, fatal, "{found:?}");
-        }
-        let found = |scheme: &str, handshake: &str, status: u16| {
-            found(|spec| {
-                put(spec, "/source/webhook/auth", &json!([by(scheme)]));
-                put(spec, "/source/webhook/handshake", &json!(handshake));
-                let answer = json!({ "status": status });
-                put(spec, "/source/webhook/response", &answer);
-            })
+        let entry = |scheme: &str| match scheme {
+            "sns" => {
+                json!({ "sns": { "topicArns": ["arn:aws:sns:eu-west-1:123456789012:alerts"] } })
+            }
+            "hmac" => {
+                json!({ "hmac": { "secretRef": { "name": "s" }, "header": "x-zm-signature" } })
+            }
+            _ => json!({ scheme: { "secretRef": { "name": "s" } } }),
         };
-        assert_eq!(found("slack", "slack", 202), []);
-        assert_eq!(found("github", "meta", 202), []);
-        let again = &found("github", "meta", 204)[..];
-        assert!(matches!(again, [(told, false)] if told.contains("answered with 200")));
+        let webhook = |schemes: &str, settings: &Value| {
+            let mut webhook = settings.clone();
+            webhook["auth"] = schemes.split(',').map(entry).collect();
+            lint(&[("source.webhook", webhook)])
+        };
+        let xml = json!({ "contentTypes": ["application/xml"] });
+        let handshake = |name: &str| json!({ "handshake": name });
+        let id_header = |name: &str| json!({ "idempotency": { "header": name } });
+        let meta = |status: u16| json!({ "handshake": "meta", "response": { "status": status } });
+        for (schemes, settings, part, fatal) in [
+            ("github", xml.clone(), "GitHub sends", FATAL),
+            ("stripe", xml.clone(), "Stripe sends", FATAL),
+            ("stripe,shopify", xml, "Stripe sends", MINOR),
+            ("sns", json!({}), "text/plain", FATAL),
+            ("twilio", json!({}), "urlencoded", MINOR),
+            ("github", json!({ "methods": ["PUT"] }), "POST", FATAL),
+            ("github", handshake("slack"), "`slack`", MINOR),
+            ("gitlabToken", handshake("github"), "`github`", MINOR),
+            ("hmac", handshake("zoom"), "v0:{timestamp}:{body}", MINOR),
+            ("bitbucket", id_header("X-Hook-UUID"), "names none", FATAL),
+            ("shopify", id_header("X-Shopify-Topic"), "names none", FATAL),
+            ("github", meta(204), "answered with 200", MINOR),
+        ] {
+            assert_only(webhook(schemes, &settings), part, fatal);
+        }
+        assert_eq!(webhook("slack", &handshake("slack")), []);
+        assert_eq!(webhook("github", &meta(202)), []);
     }
 }

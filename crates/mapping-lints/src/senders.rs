@@ -33,8 +33,7 @@ pub(super) fn find(endpoint: &Endpoint) -> Vec<Finding> {
     findings
 }
 
-/// Returns the webhook providers whose requests the endpoint's `auth` entries verify. An entry that isn't made for
-/// one provider is left out.
+/// Returns the providers for which the endpoint's `auth` has entries. Generic entries are left out.
 fn providers(endpoint: &Endpoint) -> Vec<Provider> {
     let entries = endpoint.auth.iter();
     let providers = entries.filter_map(|auth| Descriptor::find(auth)?.about.provider);

@@ -4,8 +4,7 @@ use serde_json::{Map, Value};
 
 use super::UnmappedField;
 
-/// Fields of Zen Watcher's objects that have no counterpart in Zen Fabric, each with a text that says what takes its
-/// place. If a field contains others, only the outer one is reported.
+/// Fields without a counterpart, each with what takes its place. Of nested ones, only the outer is reported.
 const REPLACEMENTS: [(&str, &str); 21] = [
     (
         "informer.resyncPeriod",
@@ -26,14 +25,8 @@ const REPLACEMENTS: [(&str, &str); 21] = [
         "logs.sinceSeconds",
         "lines count from when the source begins",
     ),
-    (
-        "ttl.min",
-        "ttlSecondsAfterCreation is the same for all Observations of an Ingestor",
-    ),
-    (
-        "ttl.max",
-        "ttlSecondsAfterCreation is the same for all Observations of an Ingestor",
-    ),
+    ("ttl.min", ONE_TTL),
+    ("ttl.max", ONE_TTL),
     (
         "optimization",
         "filters come before dedup; alerts are in the chart",
@@ -45,25 +38,24 @@ const REPLACEMENTS: [(&str, &str); 21] = [
         "what can't be processed waits as a dead letter: see `zen-fabric events`",
     ),
     ("destinations", "events go out as Observations"),
-    (
-        "deduplication",
-        "events are equal, or they aren't: see spec.dedup",
-    ),
-    (
-        "processing.dedup",
-        "events are equal, or they aren't: see spec.dedup",
-    ),
-    ("dedup", "events are equal, or they aren't: see spec.dedup"),
+    ("deduplication", EXACT_DEDUP),
+    ("processing.dedup", EXACT_DEDUP),
+    ("dedup", EXACT_DEDUP),
     ("adapter", "spec.source says where it came from"),
     ("fingerprint", "names of Observations tell equal events"),
     ("processedAt", "consumers set status.processed"),
     ("expiresAt", "set ttlSecondsAfterCreation"),
 ];
+const ONE_TTL: &str = "ttlSecondsAfterCreation is the same for all Observations of an Ingestor";
+const EXACT_DEDUP: &str = "events are equal, or they aren't: see spec.dedup";
 
+/// The spec of a Zen Watcher object, with paths such as `informer.gvr.group` or `sources.0.name`. What the conversion
+/// doesn't take out of it is reported as having no counterpart.
 #[derive(Clone, Debug)]
-pub(super) struct Fields(Value);
+pub(super) struct Fields {
+    pub(super) spec: Value,
+}
 
-/// Sets a field of an object of Zen Fabric that is made from an object of Zen Watcher.
 pub(super) fn set(object: &mut Map<String, Value>, name: &str, value: impl Into<Value>) {
     object.insert(name.to_owned(), value.into());
 }
@@ -80,51 +72,36 @@ pub(super) fn is_empty_value(value: &Value) -> bool {
 }
 
 impl Fields {
-    pub(super) fn new(object: Value) -> Self {
-        Self(object)
-    }
-
-    fn get_mut(&mut self, path: &str) -> Option<&mut Value> {
-        self.0.pointer_mut(&format!("/{}", path.replace('.', "/")))
-    }
-
-    /// Returns the text at a path of the Zen Watcher object that is converted, and leaves the field in the object.
-    /// At the end, the user is told of every field that is left, because it has no counterpart in Zen Fabric.
+    /// Returns the text at a path, and leaves it there.
     pub(super) fn peek_text(&self, path: &str) -> Option<&str> {
-        let value = self.0.pointer(&format!("/{}", path.replace('.', "/")))?;
-        value.as_str()
+        self.spec.pointer(&pointer(path))?.as_str()
     }
 
-    /// Returns whether the old object, which is converted for Zen Fabric, has a value at a path such as
-    /// `informer.gvr.group`. Empty values don't count.
+    /// Returns whether there is a value at a path. Empty values don't count.
     pub(super) fn has(&self, path: &str) -> bool {
-        let value = self.0.pointer(&format!("/{}", path.replace('.', "/")));
+        let value = self.spec.pointer(&pointer(path));
         value.is_some_and(|value| !is_empty_value(value))
     }
 
-    /// Adds a field to the object that is converted, one of Zen Watcher, or replaces it there.
     pub(super) fn insert(&mut self, name: &str, value: Value) {
-        if let Value::Object(fields) = &mut self.0 {
+        if let Value::Object(fields) = &mut self.spec {
             fields.insert(name.to_owned(), value);
         }
     }
 
-    /// Removes the field at a path of the Zen Watcher object, such as `informer.gvr.group` or `sources.0.name`, and
-    /// returns its value.
+    /// Removes the value at a path, and returns it unless it is empty.
     pub(super) fn take(&mut self, path: &str) -> Option<Value> {
-        let value = self.get_mut(path)?.take();
+        let value = self.spec.pointer_mut(&pointer(path))?.take();
         (!is_empty_value(&value)).then_some(value)
     }
 
-    /// Converts the value at a path of the old object, which comes from Zen Watcher, by the function `read`. If that
-    /// succeeds, the field is removed from the object. Otherwise it stays, and the user is told that it has no
-    /// counterpart in Zen Fabric.
+    /// Removes the value at a path and returns it, if `convert` can convert it.
     pub(super) fn take_with<T>(
         &mut self,
         path: &str,
         convert: impl FnOnce(&Value) -> Option<T>,
     ) -> Option<T> {
-        let value = self.get_mut(path)?;
+        let value = self.spec.pointer_mut(&pointer(path))?;
         let converted = convert(value)?;
         *value = Value::Null;
         Some(converted)
@@ -143,8 +120,7 @@ impl Fields {
         self.take_with(path, Value::as_bool)
     }
 
-    /// Removes a list of texts from the object that is converted, one of Zen Watcher, and returns the list. It is empty
-    /// if the object has no such list.
+    /// Removes a list of texts and returns it; an empty one if there is none.
     pub(super) fn take_texts(&mut self, path: &str) -> Vec<String> {
         let texts = |value: &Value| {
             let items = value.as_array()?.iter();
@@ -153,13 +129,17 @@ impl Fields {
         self.take_with(path, texts).unwrap_or_default()
     }
 
-    /// Returns the fields that the conversion has left in the object of Zen Watcher, because they have no counterpart
-    /// in Zen Fabric.
+    /// Returns the fields that the conversion hasn't taken.
     pub(super) fn unmapped(&self) -> Vec<UnmappedField> {
         let mut unmapped = Vec::new();
-        collect_unmapped(&self.0, "", &mut unmapped);
+        collect_unmapped(&self.spec, "", &mut unmapped);
         unmapped
     }
+}
+
+/// Converts a path with dots to a JSON pointer.
+fn pointer(path: &str) -> String {
+    format!("/{}", path.replace('.', "/"))
 }
 
 fn collect_unmapped(value: &Value, path: &str, unmapped: &mut Vec<UnmappedField>) {
@@ -169,17 +149,11 @@ fn collect_unmapped(value: &Value, path: &str, unmapped: &mut Vec<UnmappedField>
     let replacement = REPLACEMENTS
         .iter()
         .find(|(replacement, _)| *replacement == path);
-    let child_path = |name: &str| {
-        if path.is_empty() {
-            name.to_owned()
-        } else {
-            format!("{path}.{name}")
-        }
-    };
+    let dot = if path.is_empty() { "" } else { "." };
     match (replacement, value) {
         (None, Value::Object(fields)) => {
             for (name, value) in fields {
-                collect_unmapped(value, &child_path(name), unmapped);
+                collect_unmapped(value, &format!("{path}{dot}{name}"), unmapped);
             }
         }
         (None, Value::Array(items)) if items.iter().any(Value::is_object) => {

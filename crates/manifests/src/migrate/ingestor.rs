@@ -8,8 +8,7 @@ use super::{
     logs, mapping, user_metadata,
 };
 
-/// Kinds of event sources in the objects of Zen Watcher. The field `ingester` of such an object names the kind, and the
-/// field with the name of the kind has the settings.
+/// Kinds of event sources in Zen Watcher. The field `ingester` names one, and the field of that name has its settings.
 const SOURCES: [&str; 3] = ["informer", "webhook", "logs"];
 
 /// Name and namespace of an Ingestor that was converted from an object of Zen Watcher.
@@ -20,12 +19,13 @@ struct IngestorName {
 }
 
 pub(super) fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
-    let mut old = Fields::new(object.get("spec").cloned().unwrap_or_default());
+    let spec = object.get("spec").cloned().unwrap_or_default();
+    let mut old = Fields { spec };
     let Some(Value::Array(sources)) = old.take("sources") else {
         return Ok(vec![convert_source(object, None, old)?]);
     };
     let converted = sources.into_iter().map(|source| {
-        let (mut old, mut source) = (old.clone(), Fields::new(source));
+        let (mut old, mut source) = (old.clone(), Fields { spec: source });
         let name = source.take_text("name");
         for kind in SOURCES {
             old.insert(kind, source.take(kind).unwrap_or_default());
@@ -36,35 +36,25 @@ pub(super) fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
     converted.collect()
 }
 
-/// Makes an Ingestor of one event source in an object of Zen Watcher. `source_name` is the name of the source if the object
-/// has several.
+/// Makes an Ingestor of one event source, which has a `source_name` if the old object has several.
 fn convert_source(
     object: &Value,
     source_name: Option<String>,
     mut old: Fields,
 ) -> Result<Converted, &'static str> {
     let mut metadata = user_metadata(object);
-    let text = |name: &str| {
-        metadata
-            .get(name)
-            .and_then(Value::as_str)
-            .map(str::to_owned)
-    };
-    let name = text("name").unwrap_or_default();
+    let text = |name: &str| Some(metadata.get(name)?.as_str()?.to_owned());
+    let suffix = source_name.map(|name| format!("-{name}"));
     let mut target = IngestorName {
-        name: source_name.map_or_else(
-            || name.clone(),
-            |source_name| format!("{name}-{source_name}"),
-        ),
+        name: text("name").unwrap_or_default() + &suffix.unwrap_or_default(),
         namespace: text("namespace"),
     };
     let kind = old.take_text("ingester");
-    let kind = kind.or_else(|| {
-        let present = SOURCES.iter().find(|kind| old.has(kind));
-        present.map(|kind| (*kind).to_owned())
-    });
+    let kind = kind
+        .as_deref()
+        .or_else(|| SOURCES.into_iter().find(|kind| old.has(kind)));
     let mut unmapped = Vec::new();
-    let source = match kind.as_deref() {
+    let source = match kind {
         Some("informer") => convert_informer(&mut old, &mut target, &mut unmapped),
         Some("k8s-events") => {
             json!({ "informer": { "version": "v1", "resource": "events", "allNamespaces": true } })
@@ -85,10 +75,7 @@ fn convert_source(
     }
     unmapped.extend(old.unmapped());
     let object = json!({
-        "apiVersion": "zen.watcher.io/v1",
-        "kind": "Ingestor",
-        "metadata": metadata,
-        "spec": spec,
+        "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor", "metadata": metadata, "spec": spec,
     });
     Ok(Converted { object, unmapped })
 }
@@ -126,9 +113,8 @@ fn convert_informer(
     json!({ "informer": new })
 }
 
-/// Converts the authentication in a Zen Watcher object to an entry of `auth`. Returns `None` if it isn't
-/// understood: the API server refuses an Ingestor without `auth`, and so nobody opens an endpoint to everybody by
-/// mistake.
+/// Converts the authentication to an entry of `auth`. Returns `None` if it isn't understood: the API server refuses an
+/// Ingestor without `auth`, and so nobody opens an endpoint to everybody by mistake.
 fn convert_auth(old: &mut Fields, unmapped: &mut Vec<UnmappedField>) -> Option<Value> {
     let kind = old.take("webhook.auth.type");
     let mut secret =

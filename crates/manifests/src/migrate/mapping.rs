@@ -11,8 +11,7 @@ use super::{
 };
 use api::duration;
 
-/// Severities of Zen Fabric, the highest first, each with a number. Objects of Zen Watcher have a numeric priority
-/// instead: it becomes the first severity whose number it reaches.
+/// Severities, the highest first, each with the lowest priority of Zen Watcher that becomes it.
 const SEVERITIES: [(&str, f64); 5] = [
     ("critical", 0.9),
     ("high", 0.7),
@@ -21,12 +20,10 @@ const SEVERITIES: [(&str, f64); 5] = [
     ("info", 0.0),
 ];
 
-/// Maximum number of items that are read from a list in an object of Zen Watcher, such as the fields that it copies
-/// from events. An Observation has room for so many copied fields (`details`).
+/// Maximum number of items that are read from an old list: an Observation has room for so many `details`.
 pub(super) const MAX_LIST_ITEMS: usize = 64;
 
-/// Fields that Zen Watcher always compares when it looks for duplicates of an event, whatever the object's
-/// `dedup.fields` says.
+/// Fields that Zen Watcher always compares to find duplicates, whatever `dedup.fields` says.
 const IDENTIFYING_FIELDS: [&str; 6] = [
     "vulnerabilityID",
     "rule",
@@ -40,28 +37,31 @@ const IDENTIFYING_FIELDS: [&str; 6] = [
 const MAX_DEDUP_WINDOW: Duration = Duration::from_hours(24);
 
 /// Rounds a number to an integer that is at least 1.
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "rates are far below where an f64 skips integers, and the cast saturates"
+)]
 pub(super) fn round_to_count(number: f64) -> u64 {
-    // Rates of files: far below where an f64 skips integers, and a cast of anything else saturates.
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "see above"
-    )]
-    let whole = number.round() as u64;
-    whole.max(1)
+    (number.round() as u64).max(1)
 }
 
 pub(super) fn severity_by_priority(priority: f64) -> &'static str {
-    let found = SEVERITIES.iter().find(|(_, lowest)| priority >= *lowest);
-    found.map_or("info", |(name, _)| name)
+    let highest_reached = SEVERITIES.iter().find(|(_, lowest)| priority >= *lowest);
+    highest_reached.map_or("info", |(name, _)| name)
 }
 
 pub(super) fn severity_by_name(name: &str) -> String {
-    let name = name.to_lowercase();
-    if name == "unknown" {
-        "info".to_owned()
-    } else {
-        name
+    match &*name.to_lowercase() {
+        "unknown" => "info".to_owned(),
+        name => name.to_owned(),
+    }
+}
+
+pub(super) fn category_by_domain(domain: String) -> String {
+    match &*domain {
+        "custom" => "operations".to_owned(),
+        _ => domain,
     }
 }
 
@@ -81,10 +81,8 @@ fn path_to_cel(from: &str) -> Option<String> {
         if part.is_empty() || !part.chars().all(is_allowed) {
             return None;
         }
-        let is_identifier = part
-            .chars()
-            .all(|char| char.is_ascii_alphabetic() || char == '_');
-        if is_identifier {
+        let is_letter = |char: char| char.is_ascii_alphabetic() || char == '_';
+        if part.chars().all(is_letter) {
             write!(expression, ".?{part}").ok();
         } else {
             write!(expression, "[?{}]", cel_literal(part)).ok();
@@ -100,24 +98,23 @@ pub(super) fn convert_spec(
     is_informer: bool,
     unmapped: &mut Vec<UnmappedField>,
 ) -> Map<String, Value> {
-    let mut normalize = vec!["normalization".to_owned()];
+    let mut sections = vec!["normalization".to_owned()];
     for index in 0..MAX_LIST_ITEMS {
         let at = |field: &str| format!("destinations.{index}.{field}");
-        let resource = old
-            .peek_text(&at("gvr.resource"))
-            .or_else(|| old.peek_text(&at("value")));
+        let resource = old.peek_text(&at("gvr.resource"));
+        let resource = resource.or_else(|| old.peek_text(&at("value")));
         if resource == Some("observations") {
             for field in ["type", "name", "value", "gvr"] {
                 old.take(&at(field));
             }
-            normalize.push(at("mapping"));
+            sections.push(at("mapping"));
         }
     }
     let mut spec = Map::new();
     if old.take_bool("enabled") == Some(false) {
         set(&mut spec, "enabled", false);
     }
-    let (normalize, details) = convert_normalize(old, &normalize, name, is_informer);
+    let (normalize, details) = convert_normalize(old, &sections, name, is_informer);
     set(&mut spec, "normalize", normalize);
     let filters = convert_filters(old);
     if !filters.is_empty() {
@@ -133,23 +130,18 @@ pub(super) fn convert_spec(
     spec
 }
 
-/// Removes the field `field` from several places in the object of Zen Watcher that is converted to an Ingestor, and
-/// returns the first value found.
+/// Takes `field` out of each of these sections of the old spec, and returns the first value.
 fn take_first<T>(
     sections: &[String],
     field: &str,
     mut take: impl FnMut(&str) -> Option<T>,
 ) -> Option<T> {
-    let values: Vec<T> = sections
-        .iter()
-        .filter_map(|section| take(&format!("{section}.{field}")))
-        .collect();
+    let paths = sections.iter().map(|section| format!("{section}.{field}"));
+    let values: Vec<T> = paths.filter_map(|path| take(&path)).collect();
     values.into_iter().next()
 }
 
-/// Returns the new Ingestor's field `normalize`, which says how it makes Observations of events. Also returns the
-/// fields that it copies from each event into the Observation's `details`: their names, and the CEL expressions
-/// that read them.
+/// Returns the Ingestor's `normalize`, and the CEL expressions of its `details` by their names.
 fn convert_normalize(
     old: &mut Fields,
     sections: &[String],
@@ -157,19 +149,13 @@ fn convert_normalize(
     is_informer: bool,
 ) -> (Value, BTreeMap<String, String>) {
     let category = take_first(sections, "domain", |path| old.take_text(path));
-    let category = category.map(|domain| {
-        if domain == "custom" {
-            "operations".to_owned()
-        } else {
-            domain
-        }
-    });
-    let event = take_first(sections, "type", |path| old.take_text(path));
-    let event = event.map(|event| event.replace('-', "_"));
+    let category = category.map(category_by_domain);
+    let event_type = take_first(sections, "type", |path| old.take_text(path));
+    let event_type = event_type.map(|event_type| event_type.replace('-', "_"));
     let constant = |value: Option<String>, default: &str| json!({ "value": value.unwrap_or_else(|| default.to_owned()) });
     let mut new = Map::new();
     set(&mut new, "category", constant(category, "security"));
-    set(&mut new, "eventType", constant(event, "custom_event"));
+    set(&mut new, "eventType", constant(event_type, "custom_event"));
     set(&mut new, "severity", convert_severity(old, sections));
     if let Some(source) = old.take_text("source").filter(|source| source != name) {
         set(&mut new, "source", json!({ "value": source }));
@@ -183,19 +169,18 @@ fn convert_normalize(
         });
         set(&mut new, "resource", resource);
     }
-    let mapped = field_mappings(old, sections);
+    let expressions = field_mappings(old, sections);
     let mut details = Map::new();
-    for (name, expression) in &mapped {
+    for (name, expression) in &expressions {
         set(&mut details, name, json!({ "expression": expression }));
     }
     // Details held the whole event.
     set(&mut details, "raw", json!({ "expression": "body" }));
     set(&mut new, "details", details);
-    (new.into(), mapped)
+    (new.into(), expressions)
 }
 
-/// Returns the fields that an object of Zen Watcher copies from each event into the Observation. Each has its name in
-/// the Observation, and a CEL expression that reads it from the event.
+/// Returns the CEL expression of each field that the old object copies from events, by its name in the Observation.
 fn field_mappings(old: &mut Fields, sections: &[String]) -> BTreeMap<String, String> {
     let mut mapped = BTreeMap::new();
     for section in sections {
@@ -214,6 +199,7 @@ fn field_mappings(old: &mut Fields, sections: &[String]) -> BTreeMap<String, Str
     mapped
 }
 
+/// Adds the change of case that the old object asks for at `transform_path` to a CEL expression.
 fn with_transform(old: &mut Fields, transform_path: &str, expression: String) -> String {
     let method = |value: &Value| match value.as_str()? {
         "lower" => Some("lowerAscii"),
@@ -255,21 +241,18 @@ fn convert_filters(old: &mut Fields) -> Vec<Value> {
         }
         return Vec::new();
     }
-    let mut new = Vec::new();
-    let mut add = |name: &str, keep: String| new.push(json!({ "name": name, "keepIf": keep }));
-    let lowest = take_first(&sections, "minPriority", |path| old.take_number(path));
-    let lowest = lowest.map(severity_by_priority).map(str::to_owned);
-    let named = take_first(&sections, "minSeverity", |path| old.take_text(path));
-    if let Some(lowest) = named.map(|name| severity_by_name(&name)).or(lowest) {
-        let names = SEVERITIES.iter().map(|(name, _)| *name);
-        let last = SEVERITIES.iter().position(|(name, _)| *name == lowest);
-        let severities: Vec<&str> = names
-            .take(last.map_or(SEVERITIES.len(), |last| last + 1))
-            .collect();
-        add(
-            "severity",
-            format!("event.severity in {}", cel_literal(severities)),
-        );
+    let mut filters = Vec::new();
+    let mut add =
+        |name: &str, keep_if: String| filters.push(json!({ "name": name, "keepIf": keep_if }));
+    let by_priority = take_first(&sections, "minPriority", |path| old.take_number(path));
+    let by_name = take_first(&sections, "minSeverity", |path| old.take_text(path));
+    let by_name = by_name.map(|name| severity_by_name(&name));
+    let by_priority = by_priority.map(severity_by_priority);
+    if let Some(lowest) = by_name.as_deref().or(by_priority) {
+        let names = SEVERITIES.map(|(name, _)| name);
+        let down_to_lowest = names.split_inclusive(|name| *name == lowest).next();
+        let list = cel_literal(down_to_lowest.unwrap_or_default());
+        add("severity", format!("event.severity in {list}"));
     }
     for (field, name, value) in [
         ("Severity", "severities", "event.severity"),
@@ -282,35 +265,28 @@ fn convert_filters(old: &mut Fields) -> Vec<Value> {
         ("Categories", "categories", "event.category"),
         ("EventTypes", "event-types", "event.eventType"),
     ] {
-        let mut list = |field: String| {
-            let lists = sections
-                .iter()
-                .map(|section| old.take_texts(&format!("{section}.{field}")));
-            let texts: Vec<String> = lists.flatten().collect();
-            let texts = texts.into_iter();
-            let texts = texts.map(|text| {
-                if name == "severities" {
-                    severity_by_name(&text)
-                } else {
-                    text
-                }
-            });
-            texts.collect::<Vec<_>>()
+        let mut take_list = |field: String| {
+            let mut texts = Vec::new();
+            for section in &sections {
+                texts.extend(old.take_texts(&format!("{section}.{field}")));
+            }
+            if name == "severities" {
+                texts = texts.iter().map(|text| severity_by_name(text)).collect();
+            }
+            texts
         };
-        let included = list(format!("include{field}"));
-        let mut excluded = list(format!("exclude{field}"));
-        excluded.extend(list(format!("ignore{field}")));
+        let included = take_list(format!("include{field}"));
+        let mut excluded = take_list(format!("exclude{field}"));
+        excluded.extend(take_list(format!("ignore{field}")));
         if !included.is_empty() {
             add(name, format!("{value} in {}", cel_literal(included)));
         }
         if !excluded.is_empty() {
-            add(
-                &format!("no-{name}"),
-                format!("!({value} in {})", cel_literal(excluded)),
-            );
+            let list = cel_literal(excluded);
+            add(&format!("no-{name}"), format!("!({value} in {list})"));
         }
     }
-    new
+    filters
 }
 
 fn convert_dedup(
@@ -325,7 +301,7 @@ fn convert_dedup(
     let window = take_first(&sections, "window", |path| old.take_text(path));
     let seconds = take_first(&sections, "windowSeconds", |path| old.take_number(path));
     let key_fields = take_first(&sections, "fields", |path| {
-        Some(old.take_texts(path)).filter(|all| !all.is_empty())
+        Some(old.take_texts(path)).filter(|fields| !fields.is_empty())
     });
     if is_disabled
         || (strategy.is_none() && window.is_none() && seconds.is_none() && key_fields.is_none())
@@ -334,10 +310,8 @@ fn convert_dedup(
     }
     let key_fields = key_fields.unwrap_or_default();
     let fields = if strategy.as_deref() == Some("key") && !key_fields.is_empty() {
-        let fields = key_fields
-            .iter()
-            .map(|name| dedup_field(name, details, unmapped));
-        fields.collect()
+        let convert = |name: &String| dedup_field(name, details, unmapped);
+        key_fields.iter().map(convert).collect()
     } else {
         if !key_fields.is_empty() {
             unmapped.push(UnmappedField {
@@ -354,9 +328,8 @@ fn convert_dedup(
     Some(json!({ "strategy": "fingerprint", "fields": fields, "window": window }))
 }
 
-/// Returns the fields that an Ingestor must compare to find duplicates, if it is converted from a Zen Watcher
-/// object that compared whole events. Usually this is the whole `body`. For changes of Kubernetes objects, these
-/// are the fields in which their Observations differ, such as the severity and the resource.
+/// Returns the fields to compare where Zen Watcher compared whole events: the `body`, or for changes of Kubernetes
+/// objects the fields in which their Observations differ.
 fn whole_event_fields(details: &BTreeMap<String, String>, is_informer: bool) -> Vec<String> {
     if !is_informer {
         return vec!["body".to_owned()];
@@ -368,17 +341,16 @@ fn whole_event_fields(details: &BTreeMap<String, String>, is_informer: bool) -> 
     always.into_iter().chain(identifying).collect()
 }
 
-/// Converts the name of a field by which Zen Watcher finds duplicates into the name or CEL expression that an Ingestor
-/// needs. The name may be that of an Observation's field, such as `severity`, or of an entry in `details`, which has
-/// its CEL expression. Any other is taken for a field of the event's body.
+/// Converts the name of a field that finds duplicates. It is one of an Observation, such as `severity`, or of
+/// `details`; any other is taken for a field of the event's body.
 fn dedup_field(
     name: &str,
     details: &BTreeMap<String, String>,
     unmapped: &mut Vec<UnmappedField>,
 ) -> String {
     let name = name.strip_prefix("spec.").unwrap_or(name);
-    let known = ["source", "category", "severity", "eventType", "resource"];
-    if known.contains(&name) || name.starts_with("resource.") {
+    let observation_fields = ["source", "category", "severity", "eventType", "resource"];
+    if observation_fields.contains(&name) || name.starts_with("resource.") {
         return name.to_owned();
     }
     if let Some(mapped) = details.get(name) {
@@ -393,12 +365,11 @@ fn dedup_field(
 
 /// Reads a duration that may have days, such as `7d`.
 fn parse_duration(text: &str) -> Option<Duration> {
-    match text.strip_suffix('d') {
-        Some(days) => Some(Duration::from_hours(
-            days.parse::<u64>().ok()?.checked_mul(24)?,
-        )),
-        None => duration::parse(text).ok(),
-    }
+    let Some(days) = text.strip_suffix('d') else {
+        return duration::parse(text).ok();
+    };
+    let hours = days.parse::<u64>().ok()?.checked_mul(24)?;
+    Some(Duration::from_hours(hours))
 }
 
 fn convert_output(old: &mut Fields) -> Map<String, Value> {
@@ -408,11 +379,9 @@ fn convert_output(old: &mut Fields) -> Map<String, Value> {
         set(&mut new, "ttlSecondsAfterCreation", ttl.as_secs().max(60));
     }
     let is_limited = old.take_bool("rateLimit.enabled") != Some(false);
-    let per_second = old
-        .take_number("rateLimit.requestsPerSecond")
-        .map(|rate| rate * 60.0);
+    let per_second = old.take_number("rateLimit.requestsPerSecond");
     let per_minute = old.take_number("rateLimit.observationsPerMinute");
-    if is_limited && let Some(rate) = per_minute.or(per_second) {
+    if is_limited && let Some(rate) = per_minute.or_else(|| Some(per_second? * 60.0)) {
         set(&mut new, "maxPerMinute", round_to_count(rate));
         old.take("rateLimit.burst");
     }

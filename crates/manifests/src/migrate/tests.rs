@@ -13,12 +13,17 @@ fn migrated(text: &str) -> Migrated {
     migrate(&validate::documents::read(&input).unwrap()).unwrap()
 }
 
-/// Converts objects of Zen Watcher, and returns the objects of Zen Fabric that they become. The test fails if an object
-/// can't be converted, or if an API server would refuse the result.
+/// Returns the converted objects, which must be valid.
 fn objects(text: &str) -> Vec<Value> {
     let migrated = migrated(text);
     assert_eq!(migrated.problems, Vec::<String>::new(), "{}", migrated.text);
     serde_saphyr::from_multiple(&migrated.text).unwrap()
+}
+
+/// Returns an `Ingester` of Zen Watcher with these fields of `metadata` and of `spec`.
+fn ingester(metadata: &str, spec: &str) -> String {
+    let kind = "apiVersion: zen.kube-zen.io/v1\nkind: Ingester";
+    format!("{kind}\nmetadata: {{ {metadata} }}\nspec: {spec}")
 }
 
 const INFORMER: &str = r#"
@@ -189,12 +194,8 @@ spec:
 #[test]
 fn unknown_auth_opens_no_endpoint() {
     let webhook = |auth: &str| {
-        let text = "
-apiVersion: zen.kube-zen.io/v1
-kind: Ingester
-metadata: { name: a }
-spec: { source: a, ingester: webhook, webhook: { path: a, AUTH } }";
-        migrated(&text.replace("AUTH", auth))
+        let spec = format!("{{ source: a, ingester: webhook, webhook: {{ path: a, {auth} }} }}");
+        migrated(&ingester("name: a", &spec))
     };
     for auth in [
         "auth: { type: hmac, secretName: key }",
@@ -268,16 +269,9 @@ spec:
       informer: { gvr: { version: v1, resource: events }, namespace: shop }
 ",
     );
-    let names = all
-        .iter()
-        .map(|one| (&one["metadata"]["name"], &one["metadata"]["namespace"]));
-    let expected = [("all-hooks", "ops"), ("all-events", "shop")];
-    assert!(
-        names.eq(expected
-            .map(|(name, namespace)| (json!(name), json!(namespace)))
-            .iter()
-            .map(|(a, b)| (a, b)))
-    );
+    let metadata = Value::from_iter(all.iter().map(|object| object["metadata"].clone()));
+    let expected = json!([{ "name": "all-hooks", "namespace": "ops" }, { "name": "all-events", "namespace": "shop" }]);
+    assert_eq!(metadata, expected);
     assert_eq!(all[1]["spec"]["source"]["informer"]["resource"], "events");
 }
 
@@ -348,50 +342,32 @@ spec: { source: a }
 ",
     );
     let problems = migrated.problems.join("\n");
-    for said in [
+    for part in [
         "old.yaml: ConfigMap a: is no Ingester or Observation",
         "old.yaml: Ingester only-filters: has no source",
         "to be mended in the result: Observation incomplete: spec.category",
         "to be mended in the result: Observation incomplete: Invalid value",
     ] {
-        assert!(problems.contains(said), "{problems}");
+        assert!(problems.contains(part), "{problems}");
     }
 }
 
 #[test]
 fn names_cannot_leave_their_comment() {
-    let text = migrated(
-        r#"
-apiVersion: zen.kube-zen.io/v1
-kind: Ingester
-metadata: { name: "a\nkind: Secret" }
-spec: { ingester: webhook, webhook: { path: a }, "x\nkind: Secret": 1 }
-"#,
-    )
-    .text;
-    assert!(
-        text.contains("a kind: Secret") && text.contains("spec.x kind: Secret"),
-        "{text}"
-    );
-    assert!(
-        !text.lines().any(|line| line.starts_with("kind: Secret")),
-        "{text}"
-    );
+    let spec = r#"{ ingester: webhook, webhook: { path: a }, "x\nkind: Secret": 1 }"#;
+    let text = migrated(&ingester(r#"name: "a\nkind: Secret""#, spec)).text;
+    assert!(text.contains("a kind: Secret"), "{text}");
+    assert!(text.contains("spec.x kind: Secret"), "{text}");
+    assert!(!text.contains("\nkind: Secret"), "{text}");
 }
 
 /// Control characters, which a terminal obeys, are printed escaped, and are read back as the same text.
 #[test]
 fn escaped_text_survives() {
     let label = "a \u{202e}b";
-    let text = migrated(&format!(
-        r#"
-apiVersion: zen.kube-zen.io/v1
-kind: Ingester
-metadata: {{ name: a, annotations: {{ note: "{label}" }} }}
-spec: {{ source: a, ingester: webhook, webhook: {{ path: a }} }}
-"#
-    ))
-    .text;
+    let metadata = format!(r#"name: a, annotations: {{ note: "{label}" }}"#);
+    let spec = "{ source: a, ingester: webhook, webhook: { path: a } }";
+    let text = migrated(&ingester(&metadata, spec)).text;
     let mut printed = Escaped(Vec::new());
     write!(printed, "{text}").unwrap();
     let read: Value = serde_saphyr::from_slice(&printed.0).unwrap();

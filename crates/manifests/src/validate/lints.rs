@@ -11,14 +11,11 @@ use std::collections::BTreeMap;
 use regex::Regex;
 use serde_json::Value as Json;
 
-use super::{
-    documents::Document,
-    server::{Complaint, DEFAULT_NAMESPACE},
-};
+use super::{Complaint, documents::Document, error, server::DEFAULT_NAMESPACE, warning};
 use crate::verify::lookup::secret_data;
 use api::{
     DecisionSpec, Ingestor,
-    ingestor::{Auth, Field, Filter, SecretRef},
+    ingestor::{Auth, Filter, SecretRef},
     paths,
 };
 use cel::{Budget, Inputs, Program, Scope, Value, Variable};
@@ -29,7 +26,7 @@ use verify::{Descriptor, SecretBytes, Several};
 /// Severity of a complaint about an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// The Kubernetes object is invalid, or it can't do its work, for example because its filter drops every event.
+    /// The object is invalid, or it can't do its work, for example because its filter drops every event.
     Error,
     /// The object works, but probably not as was meant.
     Warning,
@@ -42,52 +39,52 @@ pub(super) struct Accepted<'a> {
     pub(super) ingestor: Ingestor,
 }
 
-type Complaints = Vec<(Level, Complaint)>;
-
-fn error(field: impl Into<String>, message: impl Into<String>) -> (Level, Complaint) {
-    complaint(Level::Error, field, message)
-}
-
-fn warning(field: impl Into<String>, message: impl Into<String>) -> (Level, Complaint) {
-    complaint(Level::Warning, field, message)
-}
-
-fn complaint(
-    level: Level,
-    field: impl Into<String>,
-    message: impl Into<String>,
-) -> (Level, Complaint) {
-    let complaint = Complaint {
-        field: field.into(),
-        message: message.into(),
-    };
-    (level, complaint)
-}
-
-/// Returns the faults in one Ingestor that an API server doesn't notice. Only the Ingestor itself is checked here,
-/// and not whether it fits to other objects.
-pub(super) fn lint_ingestor(ingestor: &Ingestor) -> Complaints {
-    let mut complaints = Complaints::new();
-    if let Err(errors) = Compiled::new(DecisionSpec::of(ingestor, "")) {
-        let errors = errors.into_iter();
-        complaints.extend(errors.map(|e| error(format!("spec.{}", e.field), e.message)));
-        return complaints;
+/// Returns the faults in each Ingestor, in their paths, and in the Secrets that they reference.
+pub(super) fn lint<'a>(
+    accepted: &[Accepted<'a>],
+    secrets: &[&Document],
+) -> Vec<(&'a Document, Complaint)> {
+    // An Ingestor of a file has no age: the name decides, as it does on a server between two that
+    // were created in the same second.
+    let mut ageless: Vec<_> = accepted
+        .iter()
+        .map(|entry| entry.ingestor.clone())
+        .collect();
+    for (number, ingestor) in ageless.iter_mut().enumerate() {
+        ingestor.metadata.uid = Some(number.to_string());
+        ingestor.metadata.creation_timestamp = None;
     }
+    let (owners, secret_values) = (paths::owners(&ageless), secret_values(secrets));
+    let mut complaints = Vec::new();
+    for (Accepted { document, ingestor }, ageless) in accepted.iter().zip(&ageless) {
+        let mut faults = lint_ingestor(ingestor);
+        let owner = owners.conflict(ageless);
+        faults.extend(owner.and_then(|owner| path_conflict(ingestor, &owner.name)));
+        faults.extend(secret_faults(ingestor, &secret_values));
+        complaints.extend(faults.into_iter().map(|fault| (*document, fault)));
+    }
+    complaints
+}
+
+/// Returns the faults in one Ingestor by itself.
+fn lint_ingestor(ingestor: &Ingestor) -> Vec<Complaint> {
+    if let Err(faults) = Compiled::new(DecisionSpec::of(ingestor, "")) {
+        let faults = faults.into_iter();
+        return faults
+            .map(|fault| error(format!("spec.{}", fault.field), fault.message))
+            .collect();
+    }
+    let mut complaints = Vec::new();
     for (index, filter) in ingestor.spec.filters.iter().enumerate() {
-        let field = format!("spec.filters[{index}].keepIf");
-        complaints.extend(constant_filter(filter, ingestor).map(|(level, message)| {
-            complaint(
-                level,
-                field,
-                format!("the filter {} {message}", filter.name),
-            )
-        }));
+        if let Some((level, why)) = constant_filter(filter, ingestor) {
+            let field = format!("spec.filters[{index}].keepIf");
+            let message = format!("the filter {} {why}", filter.name);
+            complaints.push(Complaint::new(level, field, message));
+        }
     }
     if ingestor.spec.explode.is_some() && !uses_item(ingestor) {
-        complaints.push(warning(
-            "spec.explode",
-            "no expression names `item`: every item of an event gives the same Observation",
-        ));
+        let why = "no expression names `item`: every item of an event gives the same Observation";
+        complaints.push(warning("spec.explode", why));
     }
     complaints.extend(invalid_source(ingestor));
     complaints.extend(invalid_endpoint(ingestor));
@@ -97,18 +94,15 @@ pub(super) fn lint_ingestor(ingestor: &Ingestor) -> Complaints {
     complaints
 }
 
-fn missing_ttl(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
+fn missing_ttl(ingestor: &Ingestor) -> Option<Complaint> {
     let ttl = ingestor.spec.output.observation.ttl_seconds_after_creation;
-    ttl.is_none().then(|| {
-        warning(
-            "spec.output.observation.ttlSecondsAfterCreation",
-            "is missing: Observations stay until somebody deletes them, and fill etcd",
-        )
-    })
+    let field = "spec.output.observation.ttlSecondsAfterCreation";
+    let why = "is missing: Observations stay until somebody deletes them, and fill etcd";
+    ttl.is_none().then(|| warning(field, why))
 }
 
 /// Returns the fault in an Ingestor's source for which an API server would refuse to list the objects.
-fn invalid_source(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
+fn invalid_source(ingestor: &Ingestor) -> Option<Complaint> {
     let source = ingestor.spec.source.inside()?;
     let watched = source.watched();
     if watched.group == "core" {
@@ -122,8 +116,8 @@ fn invalid_source(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
 }
 
 /// Returns the faults in an Ingestor for which a gateway would refuse to serve its endpoint.
-fn invalid_endpoint(ingestor: &Ingestor) -> Complaints {
-    let (refused, lints): (Vec<_>, _) = match Endpoint::of(ingestor) {
+fn invalid_endpoint(ingestor: &Ingestor) -> Vec<Complaint> {
+    let (refusals, lints) = match Endpoint::of(ingestor) {
         Ok(endpoint) => (
             endpoint.misconfigured().collect(),
             mapping_lints::find(ingestor, Some(&endpoint)),
@@ -131,47 +125,38 @@ fn invalid_endpoint(ingestor: &Ingestor) -> Complaints {
         Err(_) if ingestor.spec.source.inside().is_some() => {
             (Vec::new(), mapping_lints::find(ingestor, None))
         }
-        Err(refused) => (vec![refused], Vec::new()),
+        Err(refusal) => (vec![refusal], Vec::new()),
     };
-    let at = |field| format!("spec.source.webhook.{field}");
-    let refused = refused.into_iter();
-    let refused = refused.map(|fault| error(at(fault.field), fault.why));
-    let lints = lints.into_iter().map(|fault| {
-        let level = if fault.fatal {
-            Level::Error
-        } else {
-            Level::Warning
-        };
-        complaint(level, format!("spec.{}", fault.field), fault.why)
-    });
-    refused.chain(lints).collect()
+    let mut complaints = Vec::new();
+    for refusal in refusals {
+        let field = format!("spec.source.webhook.{}", refusal.field);
+        complaints.push(error(field, refusal.why));
+    }
+    for lint in lints {
+        let complaint = if lint.fatal { error } else { warning };
+        complaints.push(complaint(format!("spec.{}", lint.field), lint.why));
+    }
+    complaints
 }
 
-fn auth_beside_none(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
+fn auth_beside_none(ingestor: &Ingestor) -> Option<Complaint> {
     let auth = &ingestor.spec.source.webhook.as_ref()?.auth;
     let none = auth.iter().position(|entry| entry.none.is_some())?;
-    (auth.len() > 1).then(|| {
-        warning(
-            format!("spec.source.webhook.auth[{none}]"),
-            "`none` accepts every request, so the other entries have no effect",
-        )
-    })
+    let why = "`none` accepts every request, so the other entries have no effect";
+    (auth.len() > 1).then(|| warning(format!("spec.source.webhook.auth[{none}]"), why))
 }
 
-fn token_without_claims(ingestor: &Ingestor) -> Option<(Level, Complaint)> {
+fn token_without_claims(ingestor: &Ingestor) -> Option<Complaint> {
     let issuer = paths::accepts_strangers_of(ingestor)?;
-    Some(warning(
-        "spec.source.webhook.auth",
-        format!(
-            "anybody can get a token of {issuer} for this audience: demand `claims` that only your sender has, such as its email or repository"
-        ),
-    ))
+    let why = format!(
+        "anybody can get a token of {issuer} for this audience: demand `claims` that only your sender has, such as its email or repository"
+    );
+    Some(warning("spec.source.webhook.auth", why))
 }
 
 // === filters ===
 
-/// Returns the fault in an Ingestor's filter that gives the same result for every event. `None`: no such fault is
-/// known.
+/// Returns the fault in a filter that gives the same result for every event.
 fn constant_filter(filter: &Filter, ingestor: &Ingestor) -> Option<(Level, &'static str)> {
     let scope = Scope::REQUEST.with(Variable::Item).with(Variable::Event);
     let program = Program::compile(&filter.keep_if, scope).ok()?;
@@ -197,9 +182,8 @@ fn constant_filter(filter: &Filter, ingestor: &Ingestor) -> Option<(Level, &'sta
     }
 }
 
-/// Returns whether a filter, a condition in CEL, uses `event` only to read single fields, such as `event.severity`.
-/// Such a filter can be evaluated before any event comes, if it only reads fields that never change. One that asks
-/// whether a field exists, or uses the whole `event`, could then give another result than for a real event.
+/// Returns whether a filter uses `event` only to read single fields, such as `event.severity`. Others can't be
+/// evaluated with the constant fields alone: they could tell that fields are missing.
 fn reads_only_named_fields(expression: &str) -> bool {
     let event_use = Regex::new(
         r"\bevent\b(\.(source|category|severity|eventType|resource\.[a-zA-Z]+)\b)?(\.[a-zA-Z]+\()?",
@@ -208,41 +192,34 @@ fn reads_only_named_fields(expression: &str) -> bool {
         return false;
     };
     let presence_checks = ["?", "has(", "'event'", "\"event\""];
-    !presence_checks.iter().any(|word| expression.contains(word))
-        && event_use
-            .captures_iter(expression)
-            .all(|c| c.get(1).is_some())
+    let mut uses = event_use.captures_iter(expression);
+    let all_name_a_field = uses.all(|groups| groups.get(1).is_some());
+    all_name_a_field && !presence_checks.iter().any(|word| expression.contains(word))
 }
 
 /// Returns the fields of an Ingestor's Observations that are the same for every event.
 fn constant_fields(ingestor: &Ingestor) -> Value {
     let normalize = &ingestor.spec.normalize;
-    let constant = |field: &Field| field.value.clone();
-    let name = |json: Option<Json>| json.and_then(|j| j.as_str().map(str::to_owned));
     let source = match &normalize.source {
-        Some(field) => constant(field),
-        None => ingestor.metadata.name.clone(),
+        Some(field) => field.value.as_deref(),
+        None => ingestor.metadata.name.as_deref(),
     };
-    let category = constant(&normalize.category)
-        .and_then(|word| name(serde_json::to_value(vocabulary::category(&word)).ok()));
-    let severity = constant(&normalize.severity)
-        .and_then(|word| name(serde_json::to_value(vocabulary::severity(&word)).ok()));
-    // Only a type that is canonical already: how the engine rewrites any other is not repeated
-    // here.
-    let event_type = constant(&normalize.event_type).filter(|text| {
-        text.bytes()
-            .all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'_'))
-    });
+    let category = normalize.category.value.as_deref();
+    let category = category.and_then(vocabulary::category);
+    let severity = normalize.severity.value.as_deref();
+    let severity = severity.and_then(vocabulary::severity);
+    // Only a type that is canonical already: how the engine rewrites any other is not repeated here.
+    let is_canonical = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_');
+    let event_type = normalize.event_type.value.as_deref();
+    let event_type = event_type.filter(|text| text.bytes().all(is_canonical));
     let constants = [
         ("source", source),
-        ("category", category),
-        ("severity", severity),
+        ("category", category.map(vocabulary::category_word)),
+        ("severity", severity.map(vocabulary::severity_word)),
         ("eventType", event_type),
     ];
-    let mut fields: Vec<(&str, Value)> = constants
-        .iter()
-        .filter_map(|(name, text)| Some((*name, Value::text(text.as_deref()?))))
-        .collect();
+    let as_value = |(name, text): (_, Option<&str>)| Some((name, Value::text(text?)));
+    let mut fields: Vec<_> = constants.into_iter().filter_map(as_value).collect();
     if let Some(resource) = &normalize.resource {
         let parts = [
             ("apiVersion", &resource.api_version),
@@ -258,87 +235,43 @@ fn constant_fields(ingestor: &Ingestor) -> Value {
     Value::record(fields)
 }
 
-// === item ===
-
+/// Returns whether any expression of the Ingestor reads `item`.
 fn uses_item(ingestor: &Ingestor) -> bool {
-    let normalize = &ingestor.spec.normalize;
-    let resource = normalize.resource.iter().flat_map(|resource| {
-        [
-            &resource.api_version,
-            &resource.kind,
-            &resource.namespace,
-            &resource.name,
-        ]
-    });
-    [
+    let (spec, normalize) = (&ingestor.spec, &ingestor.spec.normalize);
+    let mut fields = vec![
         &normalize.category,
         &normalize.severity,
         &normalize.event_type,
-    ]
-    .into_iter()
-    .chain(&normalize.source)
-    .chain(&normalize.detected_at)
-    .chain(&normalize.ended)
-    .chain(resource.flatten())
-    .chain(normalize.details.values())
-    .filter_map(|field| field.expression.as_deref())
-    .chain(ingestor.spec.filters.iter().map(|f| f.keep_if.as_str()))
-    .chain(ingestor.spec.dedup.fields.iter().map(String::as_str))
-    .any(|text| {
-        let scope = Scope::REQUEST.with(Variable::Item).with(Variable::Event);
+    ];
+    let mut optional = vec![&normalize.source, &normalize.detected_at, &normalize.ended];
+    if let Some(resource) = &normalize.resource {
+        optional.extend([&resource.api_version, &resource.kind]);
+        optional.extend([&resource.namespace, &resource.name]);
+    }
+    fields.extend(optional.into_iter().flatten());
+    fields.extend(normalize.details.values());
+    let mapped = fields.iter().filter_map(|field| field.expression.as_ref());
+    let filters = spec.filters.iter().map(|filter| &filter.keep_if);
+    let scope = Scope::REQUEST.with(Variable::Item).with(Variable::Event);
+    mapped.chain(filters).chain(&spec.dedup.fields).any(|text| {
         Program::compile(text, scope).is_ok_and(|program| program.uses().has(Variable::Item))
     })
 }
 
 // === between documents ===
 
-/// Returns faults that show only between several documents: paths that two Ingestors want, and Secrets that lack a
-/// key that an Ingestor asks for.
-pub(super) fn lint_across_documents<'a>(
-    accepted: &[Accepted<'a>],
-    secrets: &[&'a Document],
-) -> Vec<(&'a Document, Level, Complaint)> {
-    let conflicts = path_conflicts(accepted);
-    let secret_values = secret_values(secrets);
-    let secrets = accepted.iter().flat_map(|entry| {
-        let document = entry.document;
-        let faults = secret_faults(&entry.ingestor, &secret_values).into_iter();
-        faults.map(move |(level, complaint)| (document, level, complaint))
-    });
-    conflicts.into_iter().chain(secrets).collect()
-}
-
-fn path_conflicts<'a>(accepted: &[Accepted<'a>]) -> Vec<(&'a Document, Level, Complaint)> {
-    // An Ingestor of a file has no age: the name decides, as it does on a server between two that
-    // were created in the same second.
-    let mut ingestors: Vec<Ingestor> = accepted
-        .iter()
-        .map(|entry| entry.ingestor.clone())
-        .collect();
-    for (number, ingestor) in ingestors.iter_mut().enumerate() {
-        ingestor.metadata.uid = Some(number.to_string());
-        ingestor.metadata.creation_timestamp = None;
+/// Returns the fault of an Ingestor whose path belongs to the Ingestor `owner`.
+fn path_conflict(ingestor: &Ingestor, owner: &str) -> Option<Complaint> {
+    // Two documents of one object: the later replaces the earlier, which is said elsewhere.
+    if ingestor.metadata.name.as_deref() == Some(owner) {
+        return None;
     }
-    let owners = paths::owners(&ingestors);
-    ingestors
-        .iter()
-        .zip(accepted)
-        .filter_map(|(ingestor, entry)| {
-            let owner = owners.conflict(ingestor)?;
-            // Two documents of one object: the later replaces the earlier, which is said elsewhere.
-            if Some(&owner.name) == ingestor.metadata.name.as_ref() {
-                return None;
-            }
-            let (namespace, path) = paths::path_of(ingestor)?;
-            let message = format!(
-                "the path /hooks/{namespace}/{path} is also that of the Ingestor {}: the older of \
-                 two keeps it, and the other serves nothing",
-                owner.name
-            );
-            let (level, complaint) = error("spec.source.webhook.path", message);
-            Some((entry.document, level, complaint))
-        })
-        .collect()
+    let (namespace, path) = paths::path_of(ingestor)?;
+    let why = format!(
+        "the path /hooks/{namespace}/{path} is also that of the Ingestor {owner}: the older of \
+         two keeps it, and the other serves nothing"
+    );
+    Some(error("spec.source.webhook.path", why))
 }
 
 /// Values of the Secrets in the validated files, by namespace and name.
@@ -359,63 +292,44 @@ fn secret_values(secrets: &[&Document]) -> SecretValues {
 fn secret_ref(auth: &Auth) -> Option<(String, &SecretRef)> {
     let scheme = Descriptor::find(auth)?;
     let prefix = match auth {
-        Auth { mtls: Some(_), .. } => "ca.",
-        Auth { jwt: Some(_), .. }
-        | Auth {
-            http_signature: Some(_),
-            ..
-        } => "keys.",
+        _ if auth.mtls.is_some() => "ca.",
+        _ if auth.jwt.is_some() || auth.http_signature.is_some() => "keys.",
         _ => "",
     };
     let field = format!("{}.{prefix}secretRef", scheme.about.name);
     Some((field, scheme.secret(auth)?))
 }
 
-/// Returns faults in an Ingestor's references to Secrets that stand in the same files; of other Secrets nothing is
-/// known.
-fn secret_faults(ingestor: &Ingestor, secret_values: &SecretValues) -> Complaints {
-    let namespace = ingestor
-        .metadata
-        .namespace
-        .as_deref()
-        .unwrap_or(DEFAULT_NAMESPACE);
-    let auth = ingestor
-        .spec
-        .source
-        .webhook
-        .iter()
-        .flat_map(|webhook| &webhook.auth);
-    auth.enumerate()
-        .filter_map(|(index, entry)| {
-            let (field, reference) = secret_ref(entry)?;
-            let field_path = format!("spec.source.webhook.auth[{index}].{field}");
-            if let Some(values) = secret_values.get(&(namespace.to_owned(), reference.name.clone()))
-            {
-                return secret_fault(entry, &field_path, reference, values);
-            }
-            let (elsewhere, _) = secret_values
-                .keys()
-                .find(|(_, name)| *name == reference.name)?;
-            Some(warning(
-                format!("{field_path}.name"),
-                format!(
-                    "these files have a Secret {} in namespace {elsewhere}, not in {namespace}; \
-                     a Secret is looked for in the Ingestor's namespace only",
-                    reference.name
-                ),
-            ))
-        })
-        .collect()
+/// Returns faults in an Ingestor's references to Secrets of the same files; of other Secrets nothing is known.
+fn secret_faults(ingestor: &Ingestor, secrets: &SecretValues) -> Vec<Complaint> {
+    let namespace = ingestor.metadata.namespace.as_deref();
+    let namespace = namespace.unwrap_or(DEFAULT_NAMESPACE);
+    let fault = |(index, auth)| {
+        let (field, reference) = secret_ref(auth)?;
+        let field = format!("spec.source.webhook.auth[{index}].{field}");
+        let name = &reference.name;
+        if let Some(values) = secrets.get(&(namespace.to_owned(), name.clone())) {
+            return secret_fault(auth, &field, reference, values);
+        }
+        let (elsewhere, _) = secrets.keys().find(|(_, other)| other == name)?;
+        let why = format!(
+            "these files have a Secret {name} in namespace {elsewhere}, not in {namespace}; \
+             a Secret is looked for in the Ingestor's namespace only"
+        );
+        Some(warning(format!("{field}.name"), why))
+    };
+    let webhook = ingestor.spec.source.webhook.iter();
+    let entries = webhook.flat_map(|webhook| &webhook.auth);
+    entries.enumerate().filter_map(fault).collect()
 }
 
-/// Returns the fault in a Secret that an entry of `auth` references: a key that it lacks, or values that the entry
-/// would not take.
+/// Returns the fault in the Secret of an entry of `auth`: a key that it lacks, or values that the entry won't take.
 fn secret_fault(
     auth: &Auth,
     field: &str,
     reference: &SecretRef,
     values: &BTreeMap<String, SecretBytes>,
-) -> Option<(Level, Complaint)> {
+) -> Option<Complaint> {
     let name = &reference.name;
     if values.is_empty() {
         let message = format!("the Secret {name} in these files is empty");
@@ -423,13 +337,10 @@ fn secret_fault(
     }
     let Some(key) = &reference.key else {
         let several = Several::of(auth, values).filter(|several| several.left_out > 0)?;
-        let level = if several.keys.is_empty() {
-            Level::Error
-        } else {
-            Level::Warning
-        };
+        let is_unusable = several.keys.is_empty();
+        let complaint = if is_unusable { error } else { warning };
         let message = format!("the Secret {name} in these files: {several}");
-        return Some(complaint(level, format!("{field}.key"), message));
+        return Some(complaint(format!("{field}.key"), message));
     };
     let mut names = key.names().iter();
     let missing = names.find(|key| !values.contains_key(*key))?;

@@ -5,30 +5,22 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
+use super::{Complaint, error};
 use api::{GROUP, crds};
 use base::Millis;
 use command::cluster::text_at;
 use embedded::store::{Action, At, Body, Fields, Limits, Request, Store, Target, Write};
 
-/// Time of every request to the simulated API server. Any moment will do: nothing that is decided here depends on
-/// the clock.
+/// Time of every request. Any moment will do: nothing that is decided here depends on the clock.
 const NOW: Millis = Millis(0);
-
-/// A complaint about a field of an object; the empty path stands for the whole object.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Complaint {
-    pub(super) field: String,
-    pub(super) message: String,
-}
 
 /// Complaint about a field that the object's kind doesn't have.
 const UNKNOWN_FIELD: &str = "is no field of this kind";
 
 /// Answer of the simulated API server to the creation of an object.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Debug)]
 pub(super) enum Verdict {
-    /// The object is accepted. Complaints, if there are any, are about unknown fields. The value is the object
-    /// without these fields, and with defaults.
+    /// The object with its defaults and without unknown fields, and the complaints about those.
     Accepted(Value, Vec<Complaint>),
     /// The object is refused, for each of these reasons.
     Refused(Vec<Complaint>),
@@ -77,7 +69,7 @@ impl Server {
                 ..Target::default()
             };
             let definition = serde_json::to_value(&crd).unwrap_or_default();
-            server.create(target, definition, Write::default());
+            server.create(target, definition, Write::default()).ok();
         }
         server
     }
@@ -86,26 +78,19 @@ impl Server {
     pub(super) fn judge(&mut self, object: &Value) -> Verdict {
         let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str);
         let (Some(version), Some(kind)) = (text("/apiVersion"), text("/kind")) else {
-            return rejection(
-                "",
-                "apiVersion and kind must be given: this is no Kubernetes object",
-            );
+            let why = "apiVersion and kind must be given: this is no Kubernetes object";
+            return Verdict::Refused(vec![error("", why)]);
         };
         let (group, version) = version.split_once('/').unwrap_or(("", version));
         let Some((plural, scope)) = plural_and_scope(group, version, kind) else {
             if group == GROUP {
-                return rejection(
-                    "",
-                    &format!("no matches for kind {kind:?} in version \"{group}/{version}\""),
-                );
+                let why = format!("no matches for kind {kind:?} in version \"{group}/{version}\"");
+                return Verdict::Refused(vec![error("", why)]);
             }
             return Verdict::Foreign;
         };
-        let namespace = (scope == Scope::Namespaced).then(|| {
-            text("/metadata/namespace")
-                .unwrap_or(DEFAULT_NAMESPACE)
-                .to_owned()
-        });
+        let namespace = text("/metadata/namespace").unwrap_or(DEFAULT_NAMESPACE);
+        let namespace = (scope == Scope::Namespaced).then(|| namespace.to_owned());
         if let Some(namespace) = &namespace {
             self.ensure_namespace(namespace);
         }
@@ -121,24 +106,20 @@ impl Server {
             fields,
             repeated: Vec::new(),
         };
-        let strict = self.create(target.clone(), object.clone(), write(Fields::Strict));
-        let Verdict::Refused(mut complaints) = strict else {
-            return strict;
+        let complaints = match self.create(target.clone(), object.clone(), write(Fields::Strict)) {
+            Ok(object) => return Verdict::Accepted(object, Vec::new()),
+            Err(complaints) => complaints,
         };
         if complaints
             .iter()
-            .any(|complaint| complaint.message != UNKNOWN_FIELD)
+            .any(|fault| fault.message != UNKNOWN_FIELD)
         {
             return Verdict::Refused(complaints);
         }
         // A server stops at unknown fields. Other mistakes are to be found at once, too.
         match self.create(target, object.clone(), write(Fields::Ignore)) {
-            Verdict::Refused(others) => {
-                complaints.extend(others);
-                Verdict::Refused(complaints)
-            }
-            Verdict::Accepted(object, _) => Verdict::Accepted(object, complaints),
-            Verdict::Foreign => Verdict::Foreign,
+            Ok(object) => Verdict::Accepted(object, complaints),
+            Err(others) => Verdict::Refused([complaints, others].concat()),
         }
     }
 
@@ -156,33 +137,27 @@ impl Server {
         });
         // The answer doesn't matter: the namespace may exist already, and where its name is
         // invalid, the object that names it is refused.
-        self.create(target, object, Write::default());
+        self.create(target, object, Write::default()).ok();
     }
 
-    fn create(&mut self, target: Target, object: Value, write: Write) -> Verdict {
-        let at = self.next_request();
-        let request = Request {
-            target,
-            action: Action::Create(object, write),
-        };
-        match self.store.apply(&at, request) {
-            Ok(answer) => match answer.body {
-                Body::Object(bytes) => {
-                    let object = serde_json::from_slice(&bytes).unwrap_or_default();
-                    Verdict::Accepted(object, Vec::new())
-                }
-                Body::List(_) | Body::Status(_) => Verdict::Accepted(Value::Null, Vec::new()),
-            },
-            Err(refusal) => {
-                let status = refusal.status();
-                // Only namespaces are kept here. `kubectl apply` is content with one that is there.
-                let exists = status.get("reason").and_then(Value::as_str) == Some("AlreadyExists");
-                if exists {
-                    Verdict::Accepted(Value::Null, Vec::new())
-                } else {
-                    Verdict::Refused(complaints(&status))
-                }
-            }
+    /// Creates an object, and returns it as it would be stored.
+    fn create(
+        &mut self,
+        target: Target,
+        object: Value,
+        write: Write,
+    ) -> Result<Value, Vec<Complaint>> {
+        let (at, action) = (self.next_request(), Action::Create(object, write));
+        let answer = self.store.apply(&at, Request { target, action });
+        match answer
+            .map(|answer| answer.body)
+            .map_err(|refusal| refusal.status())
+        {
+            Ok(Body::Object(bytes)) => Ok(serde_json::from_slice(&bytes).unwrap_or_default()),
+            Ok(Body::List(_) | Body::Status(_)) => Ok(Value::Null),
+            // Only namespaces are kept here. `kubectl apply` is content with one that is there.
+            Err(status) if text_at(&status, "/reason") == "AlreadyExists" => Ok(Value::Null),
+            Err(status) => Err(complaints(&status)),
         }
     }
 
@@ -197,54 +172,33 @@ impl Server {
 
 fn plural_and_scope(group: &str, version: &str, kind: &str) -> Option<(String, Scope)> {
     if group.is_empty() && version == "v1" {
-        let found = BUILT_IN.iter().find(|(known, ..)| *known == kind)?;
-        return Some((found.1.to_owned(), found.2));
+        let (_, plural, scope) = BUILT_IN.into_iter().find(|(name, ..)| *name == kind)?;
+        return Some((plural.to_owned(), scope));
     }
     let crd = crds().into_iter().find(|crd| {
         crd.spec.group == group
             && crd.spec.names.kind == kind
-            && crd.spec.versions.iter().any(|v| v.name == version)
+            && crd.spec.versions.iter().any(|known| known.name == version)
     })?;
     Some((crd.spec.names.plural, Scope::Namespaced))
 }
 
-fn rejection(field: &str, message: &str) -> Verdict {
-    Verdict::Refused(vec![Complaint {
-        field: field.to_owned(),
-        message: message.to_owned(),
-    }])
-}
-
-/// Returns the complaints in an API server's answer of the kind `Status`: its causes, else the unknown fields that
-/// its message lists, else the message.
+/// Returns the complaints in a `Status`: its causes, else the unknown fields that its message lists, else the message.
 fn complaints(status: &Value) -> Vec<Complaint> {
-    let causes: Vec<Complaint> = status
-        .pointer("/details/causes")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
-        .map(|cause| Complaint {
-            field: text_at(cause, "/field").replace("<nil>", ""),
-            message: text_at(cause, "/message").to_owned(),
-        })
-        .collect();
-    if !causes.is_empty() {
-        return causes;
+    let mut complaints = Vec::new();
+    let causes = status.pointer("/details/causes").and_then(Value::as_array);
+    for cause in causes.into_iter().flatten() {
+        let field = text_at(cause, "/field").replace("<nil>", "");
+        complaints.push(error(field, text_at(cause, "/message")));
     }
-    let message = text_at(status, "/message").to_owned();
-    let unknown: Vec<Complaint> = message
-        .split("unknown field \"")
-        .skip(1)
-        .filter_map(|rest| rest.split_once('"'))
-        .map(|(field, _)| Complaint {
-            field: field.to_owned(),
-            message: UNKNOWN_FIELD.to_owned(),
-        })
-        .collect();
-    if unknown.is_empty() {
-        let field = String::new();
-        vec![Complaint { field, message }]
-    } else {
-        unknown
+    let message = text_at(status, "/message");
+    if complaints.is_empty() {
+        let mentions = message.split("unknown field \"").skip(1);
+        let fields = mentions.filter_map(|rest| rest.split_once('"'));
+        complaints.extend(fields.map(|(field, _)| error(field, UNKNOWN_FIELD)));
     }
+    if complaints.is_empty() {
+        complaints.push(error("", message));
+    }
+    complaints
 }

@@ -15,6 +15,7 @@ use base::{
     Event, IngestorUid, LogId, Millis, Origin, PayloadDigest, Position, Record, RecordId,
     SpecDigest,
 };
+use command::cluster::text_at;
 use decide::{
     names,
     pipeline::{Compiled, Verdict},
@@ -35,21 +36,17 @@ enum Sample {
 
 impl Sample {
     fn read(file: &Input) -> Result<Self, String> {
+        let is_object = |document: &Document| document.object.get("apiVersion").is_some();
         let objects = match documents::read(file) {
-            Ok(objects) => Some(objects),
+            Ok(objects) if objects.iter().all(is_object) => objects,
             // Of a large YAML file, the reader takes only a part.
             Err(error) if file.text.starts_with("apiVersion:") => {
-                let why = error.message;
-                return Err(format!(
-                    "{why}\nFor many objects, use `kubectl get --output json`"
-                ));
+                let hint = "For many objects, use `kubectl get --output json`";
+                return Err(format!("{}\n{hint}", error.message));
             }
-            Err(_) => None,
-        };
-        let is_object = |document: &Document| document.object.get("apiVersion").is_some();
-        let objects = objects.filter(|documents| documents.iter().all(is_object));
-        let Some(objects) = objects else {
-            return verify::parse_capture(file.text.as_bytes()).map(Self::Request);
+            Ok(_) | Err(_) => {
+                return verify::parse_capture(file.text.as_bytes()).map(Self::Request);
+            }
         };
         let (mut observations, mut others) = (Vec::new(), Vec::new());
         for document in objects {
@@ -67,12 +64,9 @@ impl Sample {
     }
 }
 
-/// Tries valid documents on the request or the objects in `file`. Two runs give the same text, so that it can be
-/// compared.
-///
-/// # Errors
-/// The file has neither objects nor a captured request.
-pub(super) fn run(documents: &[&Document], file: &Input) -> Result<String, String> {
+/// Tries valid documents on the request or the objects in `file`, and fails if it has neither. Two runs give the same
+/// text, so that it can be compared.
+pub(super) fn run(documents: &[Document], file: &Input) -> Result<String, String> {
     let sample = Sample::read(file)?;
     let texts = documents.iter().filter_map(|document| {
         let object = document.object.clone();
@@ -103,10 +97,8 @@ fn try_ingestor(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
     let compiled = Compiled::new(DecisionSpec::of(ingestor, "")).ok()?;
     let mut texts = Vec::new();
     for event in events {
-        let id = RecordId {
-            log: LogId(0),
-            position: Position(0),
-        };
+        let (log, position) = (LogId(0), Position(0));
+        let id = RecordId { log, position };
         let decision = match event {
             Ok(event) => compiled.decide(&Record { id, event }),
             Err(why) => {
@@ -119,15 +111,7 @@ fn try_ingestor(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
         }
         for item in decision.items {
             texts.push(match item {
-                Verdict::Write(item) => {
-                    let observation = json!({
-                        "apiVersion": "zen.watcher.io/v1", "kind": "Observation", "metadata": {}, "spec": item.spec,
-                    });
-                    let heading = Item::read(observation.to_string().into());
-                    let heading = heading.map_or_else(|_| String::new(), |item| comment(&title(&item)));
-                    let yaml = serde_saphyr::to_string(&observation).unwrap_or_default();
-                    format!("---\n{heading}{yaml}")
-                }
+                Verdict::Write(item) => observation_yaml(&json!(item.spec)),
                 Verdict::Filtered { filter } => {
                     comment(&format!("the filter {filter} drops the event"))
                 }
@@ -136,6 +120,16 @@ fn try_ingestor(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
         }
     }
     Some(texts.concat())
+}
+
+/// Returns an Observation as a YAML document, with its title as a comment.
+fn observation_yaml(spec: &Value) -> String {
+    let object = json!({
+        "apiVersion": "zen.watcher.io/v1", "kind": "Observation", "metadata": {}, "spec": spec,
+    });
+    let heading = Item::read(object.to_string().into()).map(|item| comment(&title(&item)));
+    let yaml = serde_saphyr::to_string(&object).unwrap_or_default();
+    format!("---\n{}{yaml}", heading.unwrap_or_default())
 }
 
 fn comment(text: &str) -> String {
@@ -180,18 +174,14 @@ fn request_event(ingestor: &Ingestor, captured: &CapturedRequest) -> Option<Resu
 fn informer_events(ingestor: &Ingestor, objects: &[Value]) -> Option<Vec<Result<Event, String>>> {
     let informer = ingestor.spec.source.informer.as_ref()?;
     let is_followed = |object: &&Value| {
-        let version = object.get("apiVersion").and_then(Value::as_str);
-        let group = version.and_then(|version| version.split_once('/'));
+        let group = text_at(object, "/apiVersion").split_once('/');
         // Only a server knows the plural of a kind.
         let kind = kind(object).to_lowercase();
-        let plurals = [
-            kind.clone(),
-            format!("{kind}s"),
-            format!("{kind}es"),
-            format!("{}ies", kind.trim_end_matches('y')),
-        ];
-        group.map_or("", |(group, _)| group) == informer.group
-            && plurals.contains(&informer.resource)
+        let stem = kind.trim_end_matches('y');
+        let ending = informer.resource.strip_prefix(&kind);
+        let is_plural =
+            matches!(ending, Some("" | "s" | "es")) || informer.resource == format!("{stem}ies");
+        group.map_or("", |(group, _)| group) == informer.group && is_plural
     };
     let json = |object: &Value| {
         let headers = vec![("content-type".into(), "application/json".into())];
@@ -222,28 +212,20 @@ fn trial_event(headers: Headers, body: Vec<u8>) -> Event {
 fn try_destination(
     document: &Document,
     destination: &Destination,
-    observations: &[Item],
+    items: &[Item],
 ) -> Option<String> {
     let rules = Rules::new(&destination.spec).ok()?;
     let namespace = destination.metadata.namespace.as_ref();
     let namespace = namespace.filter(|_| !destination.spec.all_namespaces);
-    Some(list_matches(
-        document,
-        "sends",
-        namespace,
-        observations,
-        |item| {
-            let (choice, mistake) = rules.choose(item);
-            match choice {
-                Choice::Skip => None,
-                Choice::Send => Some(mistake.map_or_else(String::new, |why| format!("# {why}"))),
-                Choice::Refuse(why) => Some(format!("# it can't be sent: {why}")),
-            }
-        },
-    ))
+    let choose = |item: &Item| match rules.choose(item) {
+        (Choice::Skip, _) => None,
+        (Choice::Send, mistake) => Some(mistake.map_or_else(String::new, |why| format!("# {why}"))),
+        (Choice::Refuse(why), _) => Some(format!("# it can't be sent: {why}")),
+    };
+    Some(list_matches(document, "sends", namespace, items, choose))
 }
 
-fn try_rule(document: &Document, rule: &RemediationRule, observations: &[Item]) -> Option<String> {
+fn try_rule(document: &Document, rule: &RemediationRule, items: &[Item]) -> Option<String> {
     let compiled = Rule::new(&rule.spec).ok()?;
     let ingestor = Identity {
         uid: String::new(),
@@ -259,26 +241,20 @@ fn try_rule(document: &Document, rule: &RemediationRule, observations: &[Item]) 
     let is_cluster_wide = rule.spec.action.run.is_some()
         || ["Node", "Namespace", "PersistentVolume"].contains(&kind)
         || kind.starts_with("Cluster");
-    Some(list_matches(
-        document,
-        "takes",
-        namespace,
-        observations,
-        |item| {
-            if names::beginning(&item.metadata.name) != names::beginning(&example_name) {
-                return None;
-            }
-            let spec = item.observation().ok()?.spec;
-            match compiled.target(rule, &spec, is_cluster_wide) {
-                Ok(target) => target.map(|it| format!("{}/{}", it.kind, it.name)),
-                Err(error) => Some(format!("# {error}")),
-            }
-        },
-    ))
+    let choose = |item: &Item| {
+        if names::beginning(&item.metadata.name) != names::beginning(&example_name) {
+            return None;
+        }
+        match compiled.target(rule, &item.observation().ok()?.spec, is_cluster_wide) {
+            Ok(target) => target.map(|target| format!("{}/{}", target.kind, target.name)),
+            Err(error) => Some(format!("# {error}")),
+        }
+    };
+    Some(list_matches(document, "takes", namespace, items, choose))
 }
 
-/// Returns how many Observations a Destination or a rule chooses, and a line for each with what `choose` says of it.
-/// `namespace` is the namespace of the Observations that count; `None`: those of all namespaces do.
+/// Returns how many Observations of `namespace` (`None`: of all) a Destination or a rule chooses, and a line for each
+/// with what `choose` says of it.
 fn list_matches(
     document: &Document,
     verb: &str,

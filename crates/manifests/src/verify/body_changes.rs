@@ -12,14 +12,11 @@ enum Escapes {
     Same,
     /// Characters are escaped only if JSON demands it.
     Few,
-    /// All characters that aren't ASCII are escaped, as Python does it: `é` becomes `\u00e9`. So are those that
-    /// JSON requires to be escaped.
+    /// Also all that isn't ASCII, as in Python: `é` becomes `\u00e9`.
     Ascii,
-    /// The characters `<`, `>` and `&` are escaped, as Go and Rails do it: `<` becomes `\u003c`. So are those that
-    /// JSON requires to be escaped.
+    /// Also `<`, `>` and `&`, as in Go and Rails: `<` becomes `\u003c`.
     Html,
-    /// The character `/` and all that aren't ASCII are escaped, as PHP does it: `/` becomes `\/`. So are those that
-    /// JSON requires to be escaped.
+    /// Also `/` and all that isn't ASCII, as in PHP: `/` becomes `\/`.
     Slashes,
 }
 
@@ -29,8 +26,7 @@ enum Space {
     None,
     /// One space behind each colon and comma, as Python writes it.
     Single,
-    /// Each member of an object or list is on a line of its own, which begins with this number of spaces for each
-    /// level of nesting.
+    /// Each member is on a line of its own, with this number of spaces for each level of nesting.
     Lines(usize),
 }
 
@@ -80,20 +76,14 @@ fn byte_variants(body: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
     };
     let trimmed = body.trim_ascii_end();
     let without_lf = body.strip_suffix(b"\n").unwrap_or(body);
+    let without_crlf = without_lf.strip_suffix(b"\r").unwrap_or(without_lf);
+    let with_crlf = [body, b"\r\n"].concat();
+    let unmarked = body.strip_prefix(MARK).unwrap_or(body);
     vec![
         ("without the line end behind it", without_lf.to_vec()),
-        (
-            "without the line end behind it",
-            without_lf
-                .strip_suffix(b"\r")
-                .unwrap_or(without_lf)
-                .to_vec(),
-        ),
+        ("without the line end behind it", without_crlf.to_vec()),
         ("with a line end behind it", [body, b"\n"].concat()),
-        (
-            "with a line end (CR LF) behind it",
-            [body, b"\r\n"].concat(),
-        ),
+        ("with a line end (CR LF) behind it", with_crlf),
         ("with line ends LF instead of CR LF", with_line_ends(b"\n")),
         (
             "with line ends CR LF instead of LF",
@@ -102,16 +92,12 @@ fn byte_variants(body: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
         ("without the white space behind it", trimmed.to_vec()),
         ("without white space around it", body.trim_ascii().to_vec()),
         ("with a byte order mark before it", [MARK, body].concat()),
-        (
-            "without the byte order mark before it",
-            body.strip_prefix(MARK).unwrap_or(body).to_vec(),
-        ),
+        ("without the byte order mark before it", unmarked.to_vec()),
         ("empty", Vec::new()),
     ]
 }
 
-/// Writes the JSON of the received body in all usual ways, with other white space and other escapes, until one is
-/// what the sender signed. Returns a description of this way, and the signed text. `None`: none fits the signature.
+/// Writes a JSON body with all usual white space and escapes until it is what was signed. Returns how, and that text.
 fn find_json_variant(body: &[u8], is_signed: impl Fn(&[u8]) -> bool) -> Option<(String, Vec<u8>)> {
     let text = std::str::from_utf8(body).ok()?.trim();
     serde_json::from_str::<serde::de::IgnoredAny>(text).ok()?;

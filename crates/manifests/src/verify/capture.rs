@@ -7,8 +7,7 @@ pub(super) use dump::parse_time;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use jiff::fmt::rfc2822;
 
-/// A webhook request that a tool such as `curl -v` has recorded, and that the user wants to check. What the
-/// recording doesn't have is `None`.
+/// A webhook request that a tool such as `curl -v` has recorded. What the recording lacks is `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CapturedRequest {
     pub(crate) method: Option<Method>,
@@ -16,8 +15,7 @@ pub(crate) struct CapturedRequest {
     pub(crate) url: Option<String>,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Option<Vec<u8>>,
-    /// True if the tool that captured the body wrote it anew, so that white space and escapes may differ from the
-    /// sender's.
+    /// True if the tool wrote the body anew, so that white space and escapes may differ from the sender's.
     pub(crate) is_rewritten: bool,
     /// Time at which the captured request was sent, in Unix seconds.
     pub(crate) sent_at: Option<i64>,
@@ -32,17 +30,11 @@ pub(crate) struct CapturedRequest {
 )]
 pub(super) struct Unreadable(String);
 
-impl Unreadable {
-    fn new(why: impl Into<String>) -> Self {
-        Self(why.into())
-    }
-}
-
 impl CapturedRequest {
     /// Reads a captured request in any of the supported forms.
     pub(super) fn read(text: &[u8]) -> Result<Self, Unreadable> {
         let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
-        if text.trim_ascii_start().starts_with(b"{") || text.trim_ascii_start().starts_with(b"[") {
+        if matches!(text.trim_ascii_start(), [b'{' | b'[', ..]) {
             return dump::read(text);
         }
         let lines: Vec<_> = text.split(|byte| *byte == b'\n').collect();
@@ -69,16 +61,10 @@ impl CapturedRequest {
         let text = text.trim_ascii_start();
         let mut head = Vec::new();
         let mut rest = text;
-        while !rest.is_empty() {
-            let end = rest.iter().position(|byte| *byte == b'\n');
-            let (line, behind) = match end {
-                Some(end) => (rest.get(..end), rest.get(end + 1..)),
-                None => (Some(rest), None),
-            };
-            let line = line.unwrap_or_default().trim_ascii();
-            rest = behind.unwrap_or_default();
+        for line in text.split_inclusive(|byte| *byte == b'\n') {
+            rest = rest.get(line.len()..).unwrap_or_default();
             // GitHub's page has these words before headers and body.
-            match line {
+            match line.trim_ascii() {
                 b"" | b"Payload" => break,
                 b"Headers" => {}
                 line => head.push(line),
@@ -111,7 +97,7 @@ impl CapturedRequest {
             let colon = line.iter().position(|byte| *byte == b':');
             let field = colon.and_then(|colon| line.split_at_checked(colon));
             let Some((name, value)) = field else {
-                return Err(Unreadable::new(format!(
+                return Err(Unreadable(format!(
                     "has a line {} among its headers that is no `Name: value`",
                     number + 1
                 )));
@@ -120,15 +106,14 @@ impl CapturedRequest {
             captured.add_header(&String::from_utf8_lossy(name), value)?;
         }
         if captured.headers.is_empty() {
-            return Err(Unreadable::new("has no headers"));
+            return Err(Unreadable("has no headers".to_owned()));
         }
         let date = captured.headers.get(http::header::DATE);
         captured.sent_at = date.and_then(|value| parse_date(value.as_bytes()));
         Ok(captured)
     }
 
-    /// Adds a header to the recorded webhook request. Some records list the URL and the method among the headers,
-    /// such as text that was copied from GitHub's page about a delivery: these are stored as URL and method.
+    /// Adds a header. Some tools list the URL and the method among the headers: these are stored as what they are.
     fn add_header(&mut self, name: &str, value: &[u8]) -> Result<(), Unreadable> {
         let text = || String::from_utf8_lossy(value).into_owned();
         match name {
@@ -139,8 +124,7 @@ impl CapturedRequest {
             _ => {
                 let name = name.trim_start_matches(':');
                 let name = if name == "authority" { "host" } else { name };
-                let invalid =
-                    || Unreadable::new(format!("has a header {name:?} that can't be one"));
+                let invalid = || Unreadable(format!("has a header {name:?} that can't be one"));
                 let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_error| invalid())?;
                 let value = HeaderValue::from_bytes(value).map_err(|_error| invalid())?;
                 self.headers.append(name, value);

@@ -16,8 +16,7 @@ use verify::{Bad, EndpointInfo, Rejected, Request, SecretBytes, Verifier};
 pub(super) struct Diagnosis<'a> {
     pub(super) entries: &'a [(&'a Auth, &'a AuthKeys)],
     pub(super) info: EndpointInfo<'a>,
-    /// Part before the path, such as `https://example.com`, of the URL to which the sender sent the request.
-    /// `None`: the recorded request has only the path.
+    /// The request's URL before the path, such as `https://example.com`; `None`: the capture has only the path.
     pub(super) base_url: Option<String>,
     pub(super) verifiers: &'a [Verifier],
 }
@@ -25,15 +24,13 @@ pub(super) struct Diagnosis<'a> {
 /// Reason why the signature of a request doesn't fit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// The signature is right, but too old or from the future. The number is its age in seconds, which is negative
-    /// for a time in the future.
+    /// The signature is right, but has this age in seconds: too old, or negative and from the future.
     Time(i64),
     /// Another body was signed; the text says how it differs.
     Body(String),
     /// The Secret's value is wrong; the text says how.
     Secret(&'static str),
-    /// The sender signed another URL than expected. The text is the part before the path that the sender used, such
-    /// as `https://example.com`.
+    /// The sender signed another URL, with this part before the path.
     Url(String),
 }
 
@@ -59,25 +56,24 @@ const MISTAKES: [Mistake; 4] = [
 ];
 
 impl Diagnosis<'_> {
-    /// Returns the body that the sender signed, if the tool that captured the request has changed it, for example
-    /// its white space. The text before it describes the change. `None`: the captured body fits the signature, or
-    /// no usual change explains why it doesn't.
+    /// Returns how the capturing tool has changed the body, and the body that was signed. `None`: the captured body
+    /// fits the signature, or no usual change explains why it doesn't.
     pub(super) fn signed_body(&self, request: &Request<'_>) -> Option<(String, Vec<u8>)> {
         let request = self.at_signing_time(request);
-        let fits = |body: &[u8]| {
-            verify_any_body(self.verifiers, &Request { body, ..request }, &[]).is_ok()
-        };
-        if fits(request.body) {
+        if self.accepts_body(&request, request.body) {
             return None;
         }
-        body_changes::find_signed_body(request.body, fits)
+        body_changes::find_signed_body(request.body, |body| self.accepts_body(&request, body))
+    }
+
+    fn accepts_body(&self, request: &Request<'_>, body: &[u8]) -> bool {
+        verify_any_body(self.verifiers, &Request { body, ..*request }, &[]).is_ok()
     }
 
     /// Returns the request as if it were verified at the time at which its signature was fresh.
     fn at_signing_time<'a>(&self, request: &Request<'a>) -> Request<'a> {
-        let age = verify_any_body(self.verifiers, request, &[])
-            .err()
-            .and_then(|refused| refused.age);
+        let refusal = verify_any_body(self.verifiers, request, &[]).err();
+        let age = refusal.and_then(|refusal| refusal.age);
         Request {
             now: request.now.saturating_sub(age.unwrap_or(0)),
             ..*request
@@ -103,12 +99,11 @@ impl Diagnosis<'_> {
         if !self.verifiers.iter().any(signs_body) {
             return None;
         }
-        let fits = |body: &[u8]| {
-            verify_any_body(self.verifiers, &Request { body, ..*request }, &[]).is_ok()
-        };
+        let fits = |body: &[u8]| self.accepts_body(request, body);
         body_changes::find_signed_body(request.body, fits).map(|(change, _)| Cause::Body(change))
     }
 
+    /// Returns the usual mistake in the Secret's value whose correction makes the signature fit.
     fn mistyped_secret(&self, request: &Request<'_>) -> Option<Cause> {
         let explains = |(_, correct): &&Mistake| {
             let values = |keys: &AuthKeys| -> Vec<SecretBytes> {
@@ -124,10 +119,11 @@ impl Diagnosis<'_> {
                 entry_accepts(self.info, auth, &AuthKeys::Values(values(keys)), request)
             })
         };
-        let found = MISTAKES.iter().find(explains);
-        found.map(|(description, _)| Cause::Secret(description))
+        let mistake = MISTAKES.iter().find(explains);
+        mistake.map(|(description, _)| Cause::Secret(description))
     }
 
+    /// Returns the URL with which the signature fits, of those that the request suggests.
     fn other_signed_url(&self, request: &Request<'_>) -> Option<Cause> {
         let host = request.headers.get(http::header::HOST);
         let host = host.and_then(|host| host.to_str().ok());

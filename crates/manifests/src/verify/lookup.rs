@@ -31,12 +31,11 @@ pub(super) enum ObjectSource {
 
 /// Keys with which an entry of an Ingestor's `auth` verifies requests.
 pub(super) enum AuthKeys {
-    /// Values of the Secret or `ConfigMap` that the entry of the Ingestor's `auth` references.
+    /// Values of the referenced Secret or `ConfigMap`.
     Object(BTreeMap<String, SecretBytes>),
     /// Secrets or public keys that the user has given, or that were downloaded.
     Values(Vec<SecretBytes>),
-    /// The Secret or `ConfigMap` that the entry of the Ingestor's `auth` references doesn't exist. The text names
-    /// it.
+    /// The referenced Secret or `ConfigMap`, which the text names, doesn't exist.
     Missing(String),
 }
 
@@ -67,16 +66,11 @@ impl ObjectSource {
         let text = fs::read_to_string(path)
             .map_err(|error| Failure::usage(format!("read {name}: {error}")))?;
         let documents = documents::read(&Input { name, text }).map_err(Failure::usage)?;
-        Ok(Self::File(
-            documents
-                .into_iter()
-                .map(|document| document.object)
-                .collect(),
-        ))
+        let objects = documents.into_iter().map(|document| document.object);
+        Ok(Self::File(objects.collect()))
     }
 
-    /// Returns the Ingestor with the name `named`, or without a name the one whose endpoint has the path; `None`:
-    /// there is none.
+    /// Returns the Ingestor that `reference` names, or else the one whose endpoint has the `path`.
     pub(super) async fn find_ingestor(
         &self,
         reference: Option<&str>,
@@ -87,26 +81,24 @@ impl ObjectSource {
             if ![namespace, name].into_iter().all(is_name) {
                 return Err(Failure::usage(Error::Name(reference.to_owned())));
             }
-            let found = self.get_object("ingestor", namespace, name).await?;
+            let object = self.get_object("ingestor", namespace, name).await?;
             let missing = || Failure::usage(Error::NoIngestor(format!("{namespace}/{name}")));
-            return Ok(Some(parse_ingestor(found.ok_or_else(missing)?)?));
+            return Ok(Some(parse_ingestor(object.ok_or_else(missing)?)?));
         }
         let ingestors = match self {
             Self::File(objects) => {
-                let ours = objects.iter().filter(|object| kind(object) == "Ingestor");
-                ours.cloned()
-                    .map(parse_ingestor)
-                    .collect::<Result<Vec<_>, _>>()?
+                let manifests = objects.iter().filter(|object| kind(object) == "Ingestor");
+                let parsed = manifests.cloned().map(parse_ingestor);
+                parsed.collect::<Result<Vec<_>, _>>()?
             }
             Self::Cluster(client) => {
                 let no_path = || Error::Ambiguous("the request's path is not that of an endpoint");
                 let (namespace, _) = path.ok_or_else(no_path).map_err(Failure::usage)?;
                 let uri = Ingestor::url_path(&(), Some(namespace));
-                let what = format!("ingestors of namespace {namespace}");
-                let read = |object: &Value| serde_json::from_value(object.clone()).ok();
-                list(client, &what, &uri, read)
-                    .await
-                    .map_err(Failure::usage)?
+                let object_name = format!("ingestors of namespace {namespace}");
+                let parse = |object: &Value| serde_json::from_value(object.clone()).ok();
+                let listed = list(client, &object_name, &uri, parse).await;
+                listed.map_err(Failure::usage)?
             }
         };
         // A file often has one, and a request bin another path than the endpoint.
@@ -148,8 +140,9 @@ impl ObjectSource {
             kind => format!("/api/v1/namespaces/{namespace}/{kind}s"),
         };
         let object_name = format!("{kind} {namespace}/{name}");
-        let found = get_optional(client, object_name.clone(), format!("{collection}/{name}")).await;
-        found.map_err(|failure| {
+        let result =
+            get_optional(client, object_name.clone(), format!("{collection}/{name}")).await;
+        result.map_err(|failure| {
             Failure::usage(Error::Unreadable(object_name, Some(Box::new(failure))))
         })
     }
@@ -188,8 +181,7 @@ async fn fetch_keys(url: &str) -> Result<Vec<u8>, Failure> {
     Ok(answer.map_err(fetch_failed)?.to_vec())
 }
 
-/// Gives the verifiers the public keys that they still need to check the request's signature. These are the keys
-/// that the user has given, or else those that are downloaded from the URL at which the sender publishes them.
+/// Gives the verifiers the public keys that they lack for this request: the `given` ones, or else downloaded ones.
 pub(super) async fn learn_public_keys(
     verifiers: &[Verifier],
     request: &Request<'_>,
@@ -225,15 +217,13 @@ fn parse_ingestor(mut object: Value) -> Result<Ingestor, Failure> {
 
 /// Returns the values of a Secret or a `ConfigMap`.
 pub(crate) fn secret_data(object: &Value) -> BTreeMap<String, SecretBytes> {
-    let is_secret = kind(object) == "Secret";
-    let (encoded, plain) = if is_secret {
-        ("data", "stringData")
-    } else {
-        ("binaryData", "data")
+    let (encoded, plain) = match kind(object) {
+        "Secret" => ("data", "stringData"),
+        _ => ("binaryData", "data"),
     };
-    let entries = |name: &str| {
+    let entries = |field: &str| {
         let entries = object
-            .get(name)
+            .get(field)
             .and_then(Value::as_object)
             .into_iter()
             .flatten();

@@ -31,8 +31,7 @@ pub(super) struct Check {
     /// Reason why the request is refused, as the log, the metrics and the Ingestor's status name it.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<&'static str>,
-    /// Status code with which a gateway would refuse the request because of this check. `None`: the request passes
-    /// it.
+    /// Status code with which a gateway would refuse the request because of this check.
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<u16>,
     /// Description of what the check found right or wrong.
@@ -99,8 +98,7 @@ impl Check {
         Self::new("keys", Err((kind, kind.label(), why)))
     }
 
-    /// Adds advice on what would make the request's signature fit. `is_dated` tells whether the time of the request
-    /// is known.
+    /// Adds advice on what would make the signature fit. `is_dated`: the time of the request is known.
     pub(super) fn add_advice(&mut self, cause: Option<Cause>, is_dated: bool) {
         let advice = match cause {
             None => return,

@@ -17,17 +17,15 @@ use serde_json::{Map, Value, value::RawValue};
 
 use super::{CapturedRequest, Unreadable};
 
-/// Places in the JSON of tools that record webhook requests, such as webhook.site, where the request may be. The
-/// outermost place comes first.
+/// Places in the JSON where the request may be, the outermost first.
 const REQUEST_POINTERS: [&str; 5] = ["", "/request", "/event", "/data", "/log/entries/0/request"];
 
-/// Names that tools such as webhook.site give to the body of a recorded webhook request in their JSON, the most
-/// exact first.
+/// Names that tools give to the body, the most exact first.
 const BODY_NAMES: [&str; 7] = [
     "rawBody", "bodyRaw", "raw_body", "content", "payload", "body", "data",
 ];
 
-/// Names that tools such as webhook.site give to the time of a recorded webhook request in their JSON.
+/// Names that tools give to the time of the request.
 const TIME_NAMES: [&str; 6] = [
     "delivered_at",
     "created_at",
@@ -39,7 +37,7 @@ const TIME_NAMES: [&str; 6] = [
 
 pub(super) fn read(text: &[u8]) -> Result<CapturedRequest, Unreadable> {
     let root: Value = serde_json::from_slice(text)
-        .map_err(|error| Unreadable::new(format!("begins like JSON and is none: {error}")))?;
+        .map_err(|error| Unreadable(format!("begins like JSON and is none: {error}")))?;
     // A list of deliveries, of which the first is meant.
     let (root, list_prefix) = match root.as_array().and_then(|items| items.first()) {
         Some(first) => (first.clone(), "/0"),
@@ -47,7 +45,7 @@ pub(super) fn read(text: &[u8]) -> Result<CapturedRequest, Unreadable> {
     };
     let has_headers = |pointer: &&&str| headers(&root, pointer).is_some();
     let Some(pointer) = REQUEST_POINTERS.iter().find(has_headers) else {
-        return Err(Unreadable::new("has no member `headers`"));
+        return Err(Unreadable("has no member `headers`".to_owned()));
     };
     let mut captured = CapturedRequest::default();
     for (name, value) in headers(&root, pointer).unwrap_or_default() {
@@ -79,7 +77,7 @@ pub(super) fn read(text: &[u8]) -> Result<CapturedRequest, Unreadable> {
     captured.body = Some(match request.get(*name) {
         Some(Value::String(text)) if is_encoded => BASE64_STANDARD
             .decode(text)
-            .map_err(|_broken| Unreadable::new("has a body that is no base64"))?,
+            .map_err(|_broken| Unreadable("has a body that is no base64".to_owned()))?,
         Some(Value::String(text)) => text.as_bytes().to_vec(),
         _ => {
             captured.is_rewritten = true;
@@ -90,39 +88,37 @@ pub(super) fn read(text: &[u8]) -> Result<CapturedRequest, Unreadable> {
     Ok(captured)
 }
 
-/// Returns the headers of a webhook request that a tool such as webhook.site has recorded as JSON. `pointer` is where
-/// the request is in the JSON. The headers there may be an object, a list of names and values, or members beside
-/// the body; `None`: there are none.
+/// Returns the headers of the request at `pointer`: an object, a list of names and values, or members beside the body.
 fn headers(root: &Value, pointer: &str) -> Option<Vec<(String, String)>> {
-    let at = root.pointer(pointer)?;
+    let request = root.pointer(pointer)?;
     let text = |value: &Value| match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),
         Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => None,
     };
-    match at.get("headers") {
+    match request.get("headers") {
         Some(Value::Object(fields)) => {
-            let one = |(name, value): (&String, &Value)| {
-                let one = std::slice::from_ref(value);
-                let values = value.as_array().map_or(one, Vec::as_slice);
+            let header = |(name, value): (&String, &Value)| {
+                let single = std::slice::from_ref(value);
+                let values = value.as_array().map_or(single, Vec::as_slice);
                 let values: Vec<_> = values.iter().filter_map(text).collect();
                 let name = name.clone();
                 values.into_iter().map(move |value| (name.clone(), value))
             };
-            Some(fields.iter().flat_map(one).collect())
+            Some(fields.iter().flat_map(header).collect())
         }
         Some(Value::Array(fields)) => {
-            let one = |field: &Value| {
+            let header = |field: &Value| {
                 let name = field.get("name")?.as_str()?;
                 Some((name.to_owned(), text(field.get("value")?)?))
             };
-            Some(fields.iter().filter_map(one).collect())
+            Some(fields.iter().filter_map(header).collect())
         }
         // smee.io puts the body among the headers.
-        None if pointer.is_empty() && at.get("body").is_some() => {
-            let fields = at.as_object().map(Map::iter)?;
-            let known = |name: &str| ["body", "query", "timestamp"].contains(&name);
-            let fields = fields.filter(|(name, _)| !known(name));
+        None if pointer.is_empty() && request.get("body").is_some() => {
+            let fields = request.as_object().map(Map::iter)?;
+            let is_no_header = |name: &str| ["body", "query", "timestamp"].contains(&name);
+            let fields = fields.filter(|(name, _)| !is_no_header(name));
             let fields = fields.filter_map(|(name, value)| Some((name.clone(), text(value)?)));
             Some(fields.collect::<Vec<_>>()).filter(|fields| !fields.is_empty())
         }
@@ -148,23 +144,15 @@ fn raw_member(text: &[u8], pointer: &str) -> Option<String> {
 
 /// Reads the time of a request in any of the ways in which tools write it. Returns Unix seconds.
 fn json_time(value: &Value) -> Option<i64> {
-    match value {
-        Value::Number(number) => {
-            let number = number.as_i64()?;
-            // Milliseconds: as seconds, it would be after the year 5138.
-            Some(if number > 100_000_000_000 {
-                number / 1_000
-            } else {
-                number
-            })
-        }
-        Value::String(text) => parse_time(text),
-        Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => None,
+    match value.as_i64() {
+        // Milliseconds: as seconds, it would be after the year 5138.
+        Some(millis) if millis > 100_000_000_000 => Some(millis / 1_000),
+        Some(seconds) => Some(seconds),
+        None => parse_time(value.as_str()?),
     }
 }
 
-/// Reads a time that a person or a tool has written: Unix seconds or milliseconds, RFC 3339, or without a zone in
-/// UTC. Returns Unix seconds.
+/// Reads Unix seconds or milliseconds, RFC 3339, or a time without a zone as UTC. Returns Unix seconds.
 pub(in crate::verify) fn parse_time(text: &str) -> Option<i64> {
     let text = text.trim();
     if let Ok(number) = text.parse::<i64>() {

@@ -13,13 +13,8 @@ fn read(text: impl AsRef<[u8]>) -> CapturedRequest {
 fn brief<'a>(captured: &'a CapturedRequest, header: &str) -> (&'a str, &'a str, &'a str, &'a str) {
     let method = captured.method.as_ref().map_or("", Method::as_str);
     let header = captured.headers.get(header).unwrap().to_str().unwrap();
-    let body = captured.body.as_deref().unwrap_or_default();
-    (
-        method,
-        captured.target(),
-        header,
-        std::str::from_utf8(body).unwrap(),
-    )
+    let body = str::from_utf8(captured.body.as_deref().unwrap_or_default()).unwrap();
+    (method, captured.target(), header, body)
 }
 
 #[test]
@@ -51,10 +46,8 @@ fn reads_http_message_exactly() {
         let text =
             format!("POST /hooks/a/b HTTP/1.1{end}Host: x{end}X-Key: a: b{end}{end}{{\r\n}}\n\n");
         let captured = read(text);
-        assert_eq!(
-            brief(&captured, "x-key"),
-            ("POST", "/hooks/a/b", "a: b", "{\r\n}\n\n")
-        );
+        let expected = ("POST", "/hooks/a/b", "a: b", "{\r\n}\n\n");
+        assert_eq!(brief(&captured, "x-key"), expected);
         assert!(!captured.is_rewritten);
     }
 }
@@ -78,10 +71,7 @@ Payload
     assert_eq!(id, "58474f00-b361-11eb-836d-0e4f3503ccbe");
     assert!(body.starts_with("{\n  \"zen\""), "{body}");
     assert!(captured.is_rewritten);
-    assert_eq!(
-        captured.base_url().as_deref(),
-        Some("https://hooks.example.com")
-    );
+    assert_eq!(captured.base_url().unwrap(), "https://hooks.example.com");
 }
 
 #[test]
