@@ -21,8 +21,7 @@ use crate::{
 /// Headers and body of each request that the test's HTTP server has received.
 type Requests = Arc<Mutex<Vec<(HeaderMap, Bytes)>>>;
 
-/// Starts an HTTP server that records its requests and answers with `status`; returns its URL and the recorded
-/// requests.
+/// Starts an HTTP server that answers with `status`. Returns its URL and the requests that it gets.
 async fn endpoint(status: StatusCode) -> (String, Requests) {
     let requests = Requests::default();
     let record = async move |State(all): State<Requests>, headers: HeaderMap, body: Bytes| {
@@ -66,10 +65,8 @@ async fn send_repeats_with_new_ids() {
     let sent = zen_fabric(&format!("send --url {url} {flags}")).await;
     assert_eq!(sent.ok(), "20 × 202 Accepted\n");
     let requests = requests.lock().unwrap();
-    let ids = requests
-        .iter()
-        .map(|it| it.0["x-github-delivery"].as_bytes());
-    let ids: BTreeSet<_> = ids.collect();
+    let headers = requests.iter().map(|(headers, _)| headers);
+    let ids = BTreeSet::from_iter(headers.map(|headers| &headers["x-github-delivery"]));
     assert_eq!(ids.len(), 20);
 }
 

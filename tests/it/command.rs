@@ -50,6 +50,25 @@ impl Output {
     }
 }
 
+/// A temporary folder with the files that a command reads.
+pub(crate) struct Files(tempfile::TempDir);
+
+impl Files {
+    pub(crate) fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
+    }
+
+    pub(crate) fn path(&self, name: &str) -> String {
+        self.0.path().join(name).display().to_string()
+    }
+
+    /// Writes a file, and returns its path.
+    pub(crate) fn write(&self, name: &str, content: impl AsRef<[u8]>) -> String {
+        std::fs::write(self.path(name), content).unwrap();
+        self.path(name)
+    }
+}
+
 /// Runs `zen-fabric` with the arguments in `line`. Spaces separate them, except between single quotes.
 pub(crate) async fn zen_fabric(line: &str) -> Output {
     zen_fabric_with(line, &[], "").await

@@ -1,7 +1,5 @@
 //! Tests `zen-fabric ring`, which shows the owners of buckets, with an API server and with files.
 
-use std::fs;
-
 use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::{Value, json};
 use zen_fabric::{
@@ -15,26 +13,26 @@ use zen_fabric::{
 };
 
 use crate::{
-    command::{Output, zen_fabric, zen_fabric_with},
+    command::{Files, Output, zen_fabric, zen_fabric_with},
     common::{
         api::{ApiExt as _, Cluster, ingestor_manifest, uid_of},
         assert_contains, create,
     },
 };
 
-async fn store(cluster: &Cluster, map: Value) {
+async fn store_map(cluster: &Cluster, map: Value) {
     cluster.api::<ShardMap>("zen-system").create_from(map).await;
 }
 
 /// Creates the Lease of a replica that belongs to the Helm release `release`.
-async fn lease(cluster: &Cluster, release: &str, record: MemberRecord) {
-    let place = FleetNames {
+async fn create_lease(cluster: &Cluster, release: &str, record: MemberRecord) {
+    let names = FleetNames {
         namespace: "zen-system".into(),
         release: release.into(),
         owned: false,
     };
     let object = Object::Member(record.holder.pod.clone());
-    let lease = place.encode(&object, &Record::Member(record), Seconds(15));
+    let lease = names.encode(&object, &Record::Member(record), Seconds(15));
     create::<Lease>(&cluster.client, "zen-system", lease.unwrap()).await;
 }
 
@@ -59,10 +57,8 @@ fn map() -> Value {
     })
 }
 
-fn written(folder: &tempfile::TempDir, name: &str, map: &Value) -> String {
-    let path = folder.path().join(name);
-    fs::write(&path, serde_saphyr::to_string(map).unwrap()).unwrap();
-    path.to_str().unwrap().to_owned()
+fn yaml(object: &Value) -> String {
+    serde_saphyr::to_string(object).unwrap()
 }
 
 fn parsed(output: Output) -> Value {
@@ -82,7 +78,7 @@ async fn reads_a_cluster() {
     let missing = cluster.run("ring show").await;
     missing.complains(1, "there is no ShardMap zen-system/zen-fabric");
 
-    store(&cluster, map()).await;
+    store_map(&cluster, map()).await;
     let ingestor = ingestor_manifest("team-a", "github", json!({}));
     let uid = uid_of(&cluster.api("team-a").create_from(ingestor).await).to_string();
 
@@ -115,8 +111,7 @@ async fn reads_a_cluster() {
     assert!(buckets_after(&diff, "core-2#5") > 200, "{diff}");
 }
 
-/// Returns the content of the Lease with which a ready replica registers itself. The replica runs the version
-/// `build` in zone `c`, and has half the usual weight (share of the work).
+/// Returns the Lease of a ready replica that runs `build` in zone `c`, with half the usual weight.
 fn replica(pod: &str, incarnation: u64, build: &str) -> MemberRecord {
     MemberRecord {
         holder: Holder {
@@ -146,16 +141,16 @@ fn replica(pod: &str, incarnation: u64, build: &str) -> MemberRecord {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shows_builds_and_joining_members() {
     let cluster = Cluster::new().await;
-    store(&cluster, map()).await;
+    store_map(&cluster, map()).await;
     let before = parsed(cluster.run("ring preview --add 1 -o json").await);
     assert!(buckets_after(&before, "core-3#1") > 200, "{before}");
 
     for (pod, incarnation) in [("core-0", 1), ("core-1", 2), ("core-2", 5)] {
         let record = replica(pod, incarnation, "1.0.0");
-        lease(&cluster, "zen-fabric", record).await;
+        create_lease(&cluster, "zen-fabric", record).await;
     }
-    lease(&cluster, "zen-fabric", replica("core-9", 1, "1.0.0")).await;
-    lease(&cluster, "other", replica("core-8", 1, "2.0.0")).await;
+    create_lease(&cluster, "zen-fabric", replica("core-9", 1, "1.0.0")).await;
+    create_lease(&cluster, "other", replica("core-8", 1, "2.0.0")).await;
     let out = cluster.run("ring show").await.quiet();
     assert_contains(&out, "core-0#1  a     100     Active  1.0.0  512");
     assert_contains(&out, "core-9#1  c     50      Joins   1.0.0  0");
@@ -167,7 +162,7 @@ async fn shows_builds_and_joining_members() {
     // While an update rolls, the leader moves nothing for balance.
     let leases = cluster.api::<Lease>("zen-system");
     leases.delete_named("zen-fabric-member-core-9").await;
-    lease(&cluster, "zen-fabric", replica("core-9", 1, "1.0.1")).await;
+    create_lease(&cluster, "zen-fabric", replica("core-9", 1, "1.0.1")).await;
     let out = parsed(cluster.run("ring diff -o json").await);
     assert_eq!(buckets_after(&out, "core-9#1"), 0, "{out}");
 }
@@ -198,8 +193,8 @@ async fn flags_override_environment() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_loads_are_null() {
-    let folder = tempfile::tempdir().unwrap();
-    let today = written(&folder, "today.yaml", &map());
+    let files = Files::new();
+    let today = files.write("today.yaml", yaml(&map()));
     let run = async |line: &str| zen_fabric(&format!("ring {line} --file {today}")).await;
     let shown = parsed(run("show -o json").await);
     let first = &shown["replicas"][0];
@@ -221,15 +216,15 @@ async fn unreadable_map_names_its_field() {
     let cluster = Cluster::new().await;
     let mut odd = map();
     odd["spec"]["assignments"][1]["epochs"] = json!({ "12": "3,512-1023" });
-    store(&cluster, odd).await;
+    store_map(&cluster, odd).await;
     let why = "spec.assignments[1].epochs[12]: bucket 3 is also core-0#1's";
     cluster.run("ring show").await.fails(1, why);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn it_reads_files() {
-    let folder = tempfile::tempdir().unwrap();
-    let today = written(&folder, "today.yaml", &map());
+async fn reads_files() {
+    let files = Files::new();
+    let today = files.write("today.yaml", yaml(&map()));
     let mut next = map();
     next["spec"]["version"] = 42.into();
     next["spec"]["assignments"] = json!([
@@ -238,28 +233,21 @@ async fn it_reads_files() {
         { "owner": "core-2#5", "epochs": { "42": "3-4" } },
     ]);
     next["spec"]["moves"] = json!([]);
-    let later = written(&folder, "later.yaml", &next);
+    let later = files.write("later.yaml", yaml(&next));
 
-    let run = async |line: &str| {
-        zen_fabric(&format!("ring {line} --file {today}"))
-            .await
-            .quiet()
-    };
+    let run = async |line: &str| zen_fabric(&format!("ring {line} --file {today}")).await;
 
     let out = zen_fabric(&format!("ring diff {today} {later}")).await.ok();
     let moves = "2 buckets with - Ingestors move.\n\ncore-0#1 → core-2#5: 2 buckets with - Ingestors: 3-4\n";
     assert!(out.starts_with(moves), "{out}");
-    let same = run(&format!("diff {today}")).await;
+    let same = run(&format!("diff {today}")).await.quiet();
     assert!(same.starts_with("Nothing moves."), "{same}");
 
-    let input = fs::read_to_string(&today).unwrap();
-    let out = zen_fabric_with("ring show --file -", &[], &input)
-        .await
-        .ok();
+    let out = zen_fabric_with("ring show --file -", &[], &yaml(&map())).await;
     let idle = "core-2#5  -     100     Active  -      0        -          -";
-    assert_contains(&out, idle);
+    out.prints(0, idle);
 
-    let out = run("explain 3").await;
+    let out = run("explain 3").await.quiet();
     let head =
         "Bucket:  3\nOwner:   core-0#1, since version 7.\nWhy:     it is on its way to core-2#5";
     assert!(out.starts_with(head), "{out}");
@@ -269,17 +257,16 @@ async fn it_reads_files() {
         ("preview --add 1", "→ core-3#1"),
         ("preview --zone-down a", "core-0#1 → core-"),
     ] {
-        assert_contains(&run(line).await, expected);
+        assert_contains(&run(line).await.quiet(), expected);
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_wrong_is_said() {
-    let folder = tempfile::tempdir().unwrap();
-    let today = written(&folder, "today.yaml", &map());
-    let other = written(&folder, "other.yaml", &json!({ "kind": "ConfigMap" }));
-    let gone = folder.path().join("gone.yaml");
-    let gone = gone.to_str().unwrap();
+async fn mistakes_are_explained() {
+    let files = Files::new();
+    let today = files.write("today.yaml", yaml(&map()));
+    let other = files.write("other.yaml", yaml(&json!({ "kind": "ConfigMap" })));
+    let gone = files.path("gone.yaml");
     let check = async |line: String, code, why: &str| zen_fabric(&line).await.fails(code, why);
     for (flags, why) in [
         (format!("--file {gone}"), "read "),

@@ -3,18 +3,7 @@
 use serde_json::{Value, json};
 use zen_fabric::testing::samples;
 
-use crate::command::{Output, zen_fabric};
-
-/// A folder with files for the command.
-struct Files(tempfile::TempDir);
-
-impl Files {
-    fn write(&self, name: &str, text: &str) -> String {
-        let path = self.0.path().join(name);
-        std::fs::write(&path, text).unwrap();
-        path.to_str().unwrap().to_owned()
-    }
-}
+use crate::command::{Files, Output, zen_fabric};
 
 async fn try_out(manifests: &str, input: &str) -> Output {
     zen_fabric(&format!("validate {manifests} --try {input}")).await
@@ -26,28 +15,25 @@ fn sample(name: &str) -> String {
 
 #[tokio::test]
 async fn capture_becomes_observation() {
-    let files = Files(tempfile::tempdir().unwrap());
-    let ingestor = files.write("github.yaml", &sample("github"));
+    let files = Files::new();
+    let ingestor = files.write("github.yaml", sample("github"));
     let event = samples::event("github");
-    let headers: String = event
-        .headers
-        .iter()
-        .map(|(name, value)| format!("{name}: {value}\r\n"))
-        .collect();
+    let line = |(name, value): (_, _)| format!("{name}: {value}\r\n");
+    let headers: String = event.headers.clone().into_iter().map(line).collect();
     let body = String::from_utf8(event.body().to_vec()).unwrap();
     let request = |path: &str| format!("POST {path} HTTP/1.1\r\n{headers}\r\n{body}");
-    let capture = files.write("push.http", &request("/hooks/demo/github"));
+    let capture = files.write("push.http", request("/hooks/demo/github"));
     let Output { code, out, err } = try_out(&ingestor, &capture).await;
     assert_eq!((code, &*err), (0, "1 valid, 0 invalid\n"));
-    let made: Value = serde_saphyr::from_str(&out).unwrap();
+    let observation: Value = serde_saphyr::from_str(&out).unwrap();
     let golden: Vec<Value> =
         serde_saphyr::from_str(&samples::text("tests/data/events/github.golden.yaml")).unwrap();
     let mut expected = golden[0]["spec"].clone();
     // The capture doesn't say when it was sent.
     expected["detectedAt"] = "1970-01-01T00:00:00Z".into();
-    assert_eq!(made["spec"], expected);
+    assert_eq!(observation["spec"], expected);
 
-    let elsewhere = files.write("other.http", &request("/hooks/demo/other"));
+    let elsewhere = files.write("other.http", request("/hooks/demo/other"));
     assert_eq!(try_out(&ingestor, &elsewhere).await.ok(), "");
 }
 
@@ -65,11 +51,11 @@ fn observation(name: &str, severity: &str, resource: &str) -> Value {
 
 #[tokio::test]
 async fn destinations_and_rules_show_matches() {
-    let files = Files(tempfile::tempdir().unwrap());
+    let files = Files::new();
     let destination = sample("destinations/slack").replace("namespace: demo", "namespace: shop");
     let both = format!("{destination}---\n{}", sample("remediation/rule"));
     let both = files.write("both.yaml", &both);
-    let seen = json!({ "apiVersion": "v1", "kind": "List", "items": [
+    let observed = json!({ "apiVersion": "v1", "kind": "List", "items": [
         observation("alertmanager", "critical", "web"), observation("alertmanager", "low", "db"),
         observation("github", "high", "front"),
     ] });
@@ -82,31 +68,34 @@ alertmanager-z0ctm1rwx5rvrmgrw5mg  [critical] alert_firing: web  Deployment/web
 alertmanager-z0ctm1rwx5rvrmgrw5mg  [low] alert_firing: db  Deployment/db
 ";
     // As `kubectl get --output` prints them.
-    let json = files.write("seen.json", &serde_json::to_string_pretty(&seen).unwrap());
-    let yaml = files.write("seen.yaml", &serde_saphyr::to_string(&seen).unwrap());
-    for seen in [json, yaml] {
-        assert_eq!(try_out(&both, &seen).await.ok(), expected);
+    let json = files.write(
+        "observed.json",
+        serde_json::to_string_pretty(&observed).unwrap(),
+    );
+    let yaml = files.write("observed.yaml", serde_saphyr::to_string(&observed).unwrap());
+    for observed in [json, yaml] {
+        assert_eq!(try_out(&both, &observed).await.ok(), expected);
     }
 }
 
 #[tokio::test]
 async fn objects_reach_their_ingestors() {
-    let files = Files(tempfile::tempdir().unwrap());
-    let ingestor = files.write("rollouts.yaml", &sample("cluster/failed-rollouts"));
+    let files = Files::new();
+    let ingestor = files.write("rollouts.yaml", sample("cluster/failed-rollouts"));
     let deployment = samples::event("cluster/failed-rollouts").body();
-    let seen = files.write("seen.json", std::str::from_utf8(&deployment).unwrap());
-    let tried = try_out(&ingestor, &seen).await;
+    let observed = files.write("observed.json", deployment);
+    let tried = try_out(&ingestor, &observed).await;
     tried.prints(0, "eventType: rollout_failed");
 }
 
 #[tokio::test]
-async fn what_cannot_be_tried_is_said() {
-    let files = Files(tempfile::tempdir().unwrap());
+async fn unusable_input_is_reported() {
+    let files = Files::new();
     let broken = sample("destinations/slack").replace("minSeverity: high", "minSeverity: loud");
     let broken = files.write("broken.yaml", &broken);
-    let seen = files.write("seen.json", &observation("a", "high", "b").to_string());
-    try_out(&broken, &seen).await.fails(1, "minSeverity");
-    let good = files.write("good.yaml", &sample("destinations/slack"));
+    let observed = files.write("observed.json", observation("a", "high", "b").to_string());
+    try_out(&broken, &observed).await.fails(1, "minSeverity");
+    let good = files.write("good.yaml", sample("destinations/slack"));
     let text = files.write("notes.txt", "buy milk");
     let no_capture = try_out(&good, &text).await;
     no_capture.complains(2, "notes.txt: the capture has");
