@@ -22,7 +22,7 @@ pub async fn get_optional(
 ) -> Result<Option<Value>, Failure> {
     match get(client, object, uri).await {
         Err(failure) if failure.cause.code() == Some(404) => Ok(None),
-        found => found.map(Some),
+        result => result.map(Some),
     }
 }
 
@@ -31,26 +31,26 @@ pub async fn get_raw(client: &Client, object: String, uri: String) -> Result<Byt
     call::send(client, Call::new(Verb::Get, object, uri)).await
 }
 
-/// Lists objects of the API server page by page, and returns what `read` finds in them. `path` may have a query.
+/// Lists objects of the API server page by page, and returns what `parse` finds in them. `path` may have a query.
 pub async fn list<T>(
     client: &Client,
     object: &str,
     path: &str,
-    read: impl Fn(&Value) -> Option<T>,
+    parse: impl Fn(&Value) -> Option<T>,
 ) -> Result<Vec<T>, Failure> {
-    let mut all = Vec::new();
-    let mut next = String::new();
+    let mut parsed = Vec::new();
+    let mut next_page = String::new();
     let separator = if path.contains('?') { '&' } else { '?' };
     loop {
         // A page of a thousand Ingestors has a few MiB.
-        let uri = format!("{path}{separator}limit=1000{next}");
+        let uri = format!("{path}{separator}limit=1000{next_page}");
         let call = Call::new(Verb::List, object.to_owned(), uri);
         let page: Value = call::send_for(client, call).await?;
         let items = page.get("items").and_then(Value::as_array);
-        all.extend(items.into_iter().flatten().filter_map(&read));
-        match page.pointer("/metadata/continue").and_then(Value::as_str) {
-            Some(more) if !more.is_empty() => next = format!("&continue={}", escape_query(more)),
-            _ => return Ok(all),
+        parsed.extend(items.into_iter().flatten().filter_map(&parse));
+        match text_at(&page, "/metadata/continue") {
+            "" => return Ok(parsed),
+            token => next_page = format!("&continue={}", escape_query(token)),
         }
     }
 }
@@ -78,8 +78,7 @@ pub async fn merge_patch(
     call::send_for(client, call).await
 }
 
-/// Deletes an object; or, if `uri` is that of a collection, all objects that it selects. A missing object is no
-/// error.
+/// Deletes an object, or all that the `uri` of a collection selects. A missing object is no error.
 pub async fn delete(client: &Client, object: String, uri: String) -> Result<(), Failure> {
     match call::send(client, Call::new(Verb::Delete, object, uri)).await {
         Err(failure) if failure.cause.code() != Some(404) => Err(failure),

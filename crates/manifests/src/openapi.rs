@@ -24,24 +24,24 @@ pub fn document() -> Value {
             "description": "docs/contract.md describes the port for senders in detail.",
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
         },
-        "servers": [server("The port for senders", "https://{host}", "host", "localhost:8080")],
+        "servers": [server("The port for senders", "https://{host}", "localhost:8080")],
         "paths": {
-            "/hooks/{namespace}/{path}": { "post": intake() },
-            "/healthz": { "get": health() },
-            "/livez": operator("getLive", "Whether the process runs", &[("200", "It runs.")]),
-            "/readyz": operator("getReady", "Whether the process does its work", &[
+            "/hooks/{namespace}/{path}": { "post": send_event_operation() },
+            "/healthz": { "get": health_operation() },
+            "/livez": admin_path("getLive", "Whether the process runs", &[("200", "It runs.")]),
+            "/readyz": admin_path("getReady", "Whether the process does its work", &[
                 ("200", "It is ready."),
                 ("503", "A line for each check that fails."),
             ]),
-            "/metrics": operator("getMetrics", "Metrics in the text format of Prometheus", &[
+            "/metrics": admin_path("getMetrics", "Metrics in the text format of Prometheus", &[
                 ("200", "All metrics."),
                 ("500", "They could not be gathered."),
             ]),
-            "/openapi.json": operator("getContract", "This document", &[("200", "As JSON.")]),
+            "/openapi.json": admin_path("getContract", "This document", &[("200", "As JSON.")]),
         },
         "components": {
-            "schemas": { "Accepted": accepted(), "Problem": problem() },
-            "headers": headers(),
+            "schemas": { "Accepted": accepted_schema(), "Problem": problem_schema() },
+            "headers": header_components(),
             "securitySchemes": {
                 "basic": { "type": "http", "scheme": "basic" },
                 "bearer": { "type": "http", "scheme": "bearer" },
@@ -50,16 +50,13 @@ pub fn document() -> Value {
     })
 }
 
-fn server(description: &str, url: &str, variable: &str, default: &str) -> Value {
-    json!({
-        "url": url,
-        "description": description,
-        "variables": { variable: { "default": default } },
-    })
+fn server(description: &str, url: &str, default_host: &str) -> Value {
+    let variables = json!({ "host": { "default": default_host } });
+    json!({ "url": url, "description": description, "variables": variables })
 }
 
-fn intake() -> Value {
-    let label = |name: &str, description: &str| {
+fn send_event_operation() -> Value {
+    let path_parameter = |name: &str, description: &str| {
         json!({
             "name": name, "in": "path", "required": true, "description": description,
             "schema": { "type": "string", "minLength": 1 },
@@ -76,8 +73,8 @@ fn intake() -> Value {
         "description": "The Ingestor's `auth` says how a request proves who sends it. Schemes that sign the body need headers of their own: see docs/schemes.md.",
         "security": [{}, { "basic": [] }, { "bearer": [] }],
         "parameters": [
-            label("namespace", "The Ingestor's namespace."),
-            label("path", "The Ingestor's path, by default its name."),
+            path_parameter("namespace", "The Ingestor's namespace."),
+            path_parameter("path", "The Ingestor's path, by default its name."),
             header("Idempotency-Key", "Names the delivery, so that a repeated one is recognised. The Ingestor may name another header.", id),
             header("Prefer", &format!("`wait=N` waits up to N seconds, at most {wait}, for the Observation."), json!({ "type": "string" })),
             header("X-Request-Id", "Comes back with the answer if it is a UUID.", json!({ "type": "string" })),
@@ -88,7 +85,7 @@ fn intake() -> Value {
             "required": true,
             "content": { "application/json": { "schema": {} } },
         },
-        "responses": answers(),
+        "responses": send_event_responses(),
         "x-limits": {
             "headerFields": limits.headers,
             "headerBytes": limits.header_bytes,
@@ -100,13 +97,12 @@ fn intake() -> Value {
     })
 }
 
-/// Returns the gateway's possible responses to an event: first those that accept it, then one for each HTTP status
-/// with which it is refused.
-fn answers() -> Value {
+/// Returns the responses that accept an event, and one for each HTTP status with which it is refused.
+fn send_event_responses() -> Value {
     let document = json!({ "schema": { "$ref": "#/components/schemas/Accepted" } });
     let accepted = |description: &str, content: Value| {
         let headers = ["Location", "Idempotency-Replayed", "Preference-Applied"];
-        answer(description, &headers, content)
+        response(description, &headers, content)
     };
     let json = json!({ "application/json": document });
     let handshakes = json!({
@@ -125,19 +121,17 @@ fn answers() -> Value {
     ].map(|(status, answer)| (status.to_owned(), answer)));
     let mut titles = BTreeMap::<u16, BTreeSet<&str>>::new();
     for kind in Kind::ALL {
-        titles
-            .entry(kind.status().as_u16())
-            .or_default()
-            .insert(kind.title());
+        let status = kind.status().as_u16();
+        titles.entry(status).or_default().insert(kind.title());
     }
     for (status, titles) in titles {
         let titles = titles.into_iter().collect::<Vec<_>>().join(". ");
-        answers.insert(status.to_string(), refused(status, &titles));
+        answers.insert(status.to_string(), refusal_response(status, &titles));
     }
     answers.into()
 }
 
-fn refused(status: u16, titles: &str) -> Value {
+fn refusal_response(status: u16, titles: &str) -> Value {
     let (advice, headers): (_, &[&str]) = match status {
         401 => ("Don't send it again.", &["WWW-Authenticate"]),
         405 => ("Don't send it again.", &["Allow"]),
@@ -151,59 +145,48 @@ fn refused(status: u16, titles: &str) -> Value {
         _ => ("Don't send it again.", &[]),
     };
     let content = json!({ MEDIA_TYPE: { "schema": { "$ref": "#/components/schemas/Problem" } } });
-    answer(&format!("{titles}. {advice}"), headers, content)
+    response(&format!("{titles}. {advice}"), headers, content)
 }
 
-fn answer(description: &str, headers: &[&str], content: Value) -> Value {
-    let headers = headers.iter().chain(&["X-Request-Id"]);
-    let headers = headers.map(|name| {
-        (
-            (*name).to_owned(),
-            json!({ "$ref": format!("#/components/headers/{name}") }),
-        )
-    });
-    json!({ "description": description, "headers": headers.collect::<Map<_, _>>(), "content": content })
+fn response(description: &str, headers: &[&str], content: Value) -> Value {
+    let mut references = Map::new();
+    for &name in headers.iter().chain(&["X-Request-Id"]) {
+        let path = format!("#/components/headers/{name}");
+        references.insert(name.to_owned(), json!({ "$ref": path }));
+    }
+    json!({ "description": description, "headers": references, "content": content })
 }
 
-fn health() -> Value {
+fn health_operation() -> Value {
     let text = json!({ "text/plain": { "schema": { "type": "string" } } });
     json!({
         "operationId": "getHealth",
         "summary": "Whether the gateway accepts events, for load balancers",
         "responses": {
-            "200": answer("It accepts events.", &[], text),
-            "503": refused(503, "It accepts none"),
+            "200": response("It accepts events.", &[], text),
+            "503": refusal_response(503, "It accepts none"),
         },
     })
 }
 
-/// Returns the `OpenAPI` description of a path on the admin port. Its responses are text, except for the `OpenAPI`
-/// document itself.
-fn operator(id: &str, summary: &str, answers: &[(&str, &str)]) -> Value {
-    let media = if id == "getContract" {
-        "application/json"
-    } else {
-        "text/plain"
+/// Describes a path on the admin port. Its responses are text, except for the `OpenAPI` document itself.
+fn admin_path(id: &str, summary: &str, answers: &[(&str, &str)]) -> Value {
+    let content = match id {
+        "getContract" => json!({ "application/json": { "schema": { "type": "object" } } }),
+        _ => json!({ "text/plain": { "schema": { "type": "string" } } }),
     };
-    let schema = if id == "getContract" {
-        "object"
-    } else {
-        "string"
-    };
-    let answers = answers.iter().map(|(status, description)| {
-        let content = json!({ media: { "schema": { "type": schema } } });
-        (
-            (*status).to_owned(),
-            json!({ "description": description, "content": content }),
-        )
-    });
+    let mut responses = Map::new();
+    for &(status, description) in answers {
+        let response = json!({ "description": description, "content": content });
+        responses.insert(status.to_owned(), response);
+    }
     json!({
-        "servers": [server("The port for operators (--admin-port)", "http://{host}", "host", "localhost:8081")],
-        "get": { "operationId": id, "summary": summary, "responses": answers.collect::<Map<_, _>>() },
+        "servers": [server("The port for operators (--admin-port)", "http://{host}", "localhost:8081")],
+        "get": { "operationId": id, "summary": summary, "responses": responses },
     })
 }
 
-fn accepted() -> Value {
+fn accepted_schema() -> Value {
     json!({
         "type": "object",
         "required": ["id", "status"],
@@ -214,7 +197,7 @@ fn accepted() -> Value {
     })
 }
 
-fn problem() -> Value {
+fn problem_schema() -> Value {
     let types: BTreeSet<_> = Kind::ALL.into_iter().map(Kind::urn).collect();
     json!({
         "type": "object",
@@ -232,7 +215,7 @@ fn problem() -> Value {
     })
 }
 
-fn headers() -> Value {
+fn header_components() -> Value {
     let text = |description: &str, required: bool| json!({ "description": description, "required": required, "schema": { "type": "string" } });
     json!({
         "Accept-Encoding": text("The content codings that are accepted.", false),

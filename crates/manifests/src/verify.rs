@@ -12,7 +12,11 @@ mod causes;
 pub(super) mod lookup;
 mod report;
 
-use std::{fs, net::SocketAddr, path::PathBuf};
+use std::{
+    fs,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+};
 
 use http::{HeaderName, HeaderValue, Method, header};
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
@@ -29,8 +33,7 @@ use command::{Environment, Exit, Failure, Streams, connection, output::Format, r
 use endpoint::routes::Endpoint;
 use verify::{EndpointInfo, Request, SecretBytes, Unusable, Verifier};
 
-/// Environment variable that may hold the secret for verifying a request: other users of the machine see flags, but
-/// not variables.
+/// Variable that may hold the secret: other users of the machine see flags, but not variables.
 const SECRET_VARIABLE: &str = "ZEN_VERIFY_SECRET";
 
 /// The arguments of `zen-fabric verify`.
@@ -57,7 +60,7 @@ pub struct Args {
     #[arg(long)]
     url: Option<String>,
     /// Time at which the request was sent, as RFC 3339 or Unix time [default: what the capture says, or now]
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = parse_time_flag)]
     at: Option<i64>,
     /// PEM file with the certificates that the client showed (mtls)
     #[arg(long, value_name = "FILE")]
@@ -91,9 +94,9 @@ pub struct Args {
     output: Format,
 }
 
-fn moment(text: &str) -> Result<i64, String> {
-    let wrong = || "write a time such as 2026-01-31T12:00:00Z, or a Unix time".to_owned();
-    capture::moment(text).ok_or_else(wrong)
+fn parse_time_flag(text: &str) -> Result<i64, String> {
+    let hint = || "write a time such as 2026-01-31T12:00:00Z, or a Unix time".to_owned();
+    capture::parse_time(text).ok_or_else(hint)
 }
 
 pub async fn run(
@@ -119,8 +122,7 @@ fn read_capture(args: &Args, streams: &mut Streams<'_>) -> Result<CapturedReques
             if path.as_os_str() == "-" {
                 streams.input.read_to_end(&mut text)?;
             } else {
-                let wrong = |error| Failure::usage(format!("read {}: {error}", path.display()));
-                text = fs::read(path).map_err(wrong)?;
+                text = read_file(path)?;
             }
             CapturedRequest::read(&text).map_err(Failure::usage)?
         }
@@ -138,7 +140,7 @@ fn read_capture(args: &Args, streams: &mut Streams<'_>) -> Result<CapturedReques
     }
     captured.method = args.method.clone().or(captured.method);
     captured.url = args.url.clone().or(captured.url);
-    captured.at = args.at.or(captured.at);
+    captured.sent_at = args.at.or(captured.sent_at);
     let length = captured.headers.get(header::CONTENT_LENGTH);
     if captured.body.is_none() && length.is_some_and(|length| length != "0") {
         return Err(Failure::usage(
@@ -156,8 +158,8 @@ fn trim_added_line_end(captured: &mut CapturedRequest) {
     let (Some(length), Some(body)) = (length, &mut captured.body) else {
         return;
     };
-    let has = body.len();
-    if captured.is_rewritten || has == length {
+    let actual = body.len();
+    if captured.is_rewritten || actual == length {
         return;
     }
     let added = body.get(length..).unwrap_or_default();
@@ -165,27 +167,25 @@ fn trim_added_line_end(captured: &mut CapturedRequest) {
         body.truncate(length);
         format!("the capture has a line end behind the {length} bytes of the body, which isn't part of it")
     } else {
-        format!("the capture has {has} bytes of a body, and Content-Length says {length}")
+        format!("the capture has {actual} bytes of a body, and Content-Length says {length}")
     });
 }
 
 /// Returns the secrets that the user has given by flags or by the environment variable.
 fn given_secrets(args: &Args, environment: &Environment) -> Result<Vec<SecretBytes>, Failure> {
-    let read = |path: &PathBuf| {
-        let bytes = fs::read(path);
-        let wrong = |error| Failure::usage(format!("read {}: {error}", path.display()));
-        bytes.map(secret).map_err(wrong)
-    };
-    let files: Vec<_> = args
-        .secret_file
-        .iter()
-        .map(read)
-        .collect::<Result<_, _>>()?;
-    let variable = command::variable(environment, SECRET_VARIABLE);
-    let variable = variable.filter(|_| files.is_empty()).map(secret);
-    Ok(files.into_iter().chain(variable).collect())
+    if args.secret_file.is_empty() {
+        let variable = command::variable(environment, SECRET_VARIABLE);
+        return Ok(variable.map(secret).into_iter().collect());
+    }
+    let files = args.secret_file.iter();
+    files.map(|path| read_file(path).map(secret)).collect()
 }
 
+fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
+    request::read_file(path).map_err(|failure| failure.exiting(Exit::Usage))
+}
+
+/// Looks up the Ingestor and its keys, and judges the request as its endpoint would.
 async fn judge_capture(
     args: &Args,
     mut captured: CapturedRequest,
@@ -200,9 +200,9 @@ async fn judge_capture(
     let target = captured.target().to_owned();
     let path = endpoint_of(&target);
     let now = SystemClock.now().0.div_euclid(1_000);
-    let now = captured.at.unwrap_or(now);
-    let found = objects.ingestor(args.ingestor.as_deref(), path).await?;
-    let Some(ingestor) = found else {
+    let now = captured.sent_at.unwrap_or(now);
+    let reference = args.ingestor.as_deref();
+    let Some(ingestor) = objects.find_ingestor(reference, path).await? else {
         let why = format!("no Ingestor has the path {target}: the gateway answers 404");
         return Ok(Report::new("none", now).with(Check::route(Err(why))));
     };
@@ -223,7 +223,7 @@ async fn judge_capture(
         });
     }
     let public_url = public_url(args, &ingestor, &captured);
-    let place = EndpointInfo {
+    let info = EndpointInfo {
         namespace: &endpoint.namespace,
         public_url: &public_url,
         any_host: has_ip_host(&public_url),
@@ -232,7 +232,7 @@ async fn judge_capture(
     let entries: Vec<_> = endpoint.auth.iter().zip(&keys).collect();
     let (mut verifiers, mut unusable) = (Vec::new(), Vec::new());
     for (auth, keys) in &entries {
-        match verifier(place, auth, keys) {
+        match build_verifier(info, auth, keys) {
             Ok(verifier) => verifiers.push(verifier),
             Err(why) => unusable.push(why),
         }
@@ -243,7 +243,7 @@ async fn judge_capture(
     let unusable = unusable.iter();
     let notes = unusable.map(|why| format!("an entry of `auth` accepts nobody: {why}"));
     report.notes.extend(notes);
-    let certificates = certificates(args)?;
+    let certificates = read_client_certificates(args)?;
     let request = Request {
         headers: &captured.headers,
         body: captured.body.as_deref().unwrap_or_default(),
@@ -253,36 +253,40 @@ async fn judge_capture(
         certificates: &certificates,
     };
     learn_public_keys(&verifiers, &request, &given).await?;
-    let causes = Diagnosis {
+    let diagnosis = Diagnosis {
         entries: &entries,
-        place,
-        base: captured.base(),
+        info,
+        base_url: captured.base_url(),
         verifiers: &verifiers,
     };
-    Ok(add_checks(report, &endpoint, &causes, &captured, request))
+    Ok(add_checks(
+        report, &endpoint, &diagnosis, &captured, request,
+    ))
 }
 
 /// Checks the captured request as a gateway would, and looks for the cause if its signature doesn't fit.
 fn add_checks(
     mut report: Report,
     endpoint: &Endpoint,
-    causes: &Diagnosis<'_>,
+    diagnosis: &Diagnosis<'_>,
     captured: &CapturedRequest,
     request: Request<'_>,
 ) -> Report {
-    let original = captured.is_rewritten.then(|| causes.signed_body(&request));
-    let original = original.flatten();
-    if let Some((how, _)) = &original {
-        let note = format!("the capture has a rewritten body; {how}, it matches");
+    let signed = captured
+        .is_rewritten
+        .then(|| diagnosis.signed_body(&request));
+    let signed = signed.flatten();
+    if let Some((change, _)) = &signed {
+        let note = format!("the capture has a rewritten body; {change}, it matches");
         report.notes.push(note);
     }
-    let body = original.as_ref();
+    let body = signed.as_ref();
     let body = body.map_or(request.body, |(_, body)| body.as_slice());
     let request = Request { body, ..request };
-    for step in judge::judge(endpoint, causes.verifiers, &request) {
+    for step in judge::judge(endpoint, diagnosis.verifiers, &request) {
         let mut check = Check::for_step(step);
         if check.check == "signature" && !check.ok {
-            check.add_advice(causes.find(&request), captured.at.is_some());
+            check.add_advice(diagnosis.find_cause(&request), captured.sent_at.is_some());
         }
         report = report.with(check);
     }
@@ -293,11 +297,8 @@ fn add_checks(
     report
 }
 
-/// Reads a captured request in any of the supported forms.
-///
-/// # Errors
-/// The text has none of these forms, or lacks the body.
-pub(super) fn capture(text: &[u8]) -> Result<CapturedRequest, String> {
+/// Reads a captured request in any of the supported forms, which must have its body.
+pub(super) fn parse_capture(text: &[u8]) -> Result<CapturedRequest, String> {
     let mut captured = CapturedRequest::read(text).map_err(|error| error.to_string())?;
     let length = captured.headers.get(header::CONTENT_LENGTH);
     if captured.body.is_none() && length.is_none_or(|length| length != "0") {
@@ -321,17 +322,17 @@ pub(super) fn endpoint_of(target: &str) -> Option<(&str, &str)> {
     path.strip_prefix("/hooks/")?.split_once('/')
 }
 
-/// Checks whether the captured request was sent to the Ingestor's endpoint. A request that was captured elsewhere
-/// has another path.
+/// Checks whether the request was sent to the Ingestor's endpoint. `path` is `None` if it was captured elsewhere.
 fn check_route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String, String> {
-    let own = paths::path_of(ingestor);
-    let (namespace, name) = own.ok_or("the Ingestor has no webhook: the gateway answers 404")?;
+    let own_path = paths::path_of(ingestor);
+    let (namespace, name) =
+        own_path.ok_or("the Ingestor has no webhook: the gateway answers 404")?;
     let url = format!("/hooks/{namespace}/{name}");
     if !ingestor.spec.enabled {
         return Err("spec.enabled is false: the gateway answers 404".to_owned());
     }
     match path {
-        Some(path) if own != Some(path) => {
+        Some(path) if own_path != Some(path) => {
             let (namespace, name) = path;
             Err(format!(
                 "it was sent to /hooks/{namespace}/{name}, and the endpoint is {url}: the gateway answers 404"
@@ -343,18 +344,22 @@ fn check_route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String
 }
 
 /// Creates the verifier of an entry of an Ingestor's `auth`, or returns why the entry accepts nothing.
-fn verifier(place: EndpointInfo<'_>, auth: &Auth, keys: &AuthKeys) -> Result<Verifier, String> {
-    let made = match keys {
+fn build_verifier(
+    info: EndpointInfo<'_>,
+    auth: &Auth,
+    keys: &AuthKeys,
+) -> Result<Verifier, String> {
+    let verifier = match keys {
         AuthKeys::Missing(what) => return Err(format!("{what} doesn't exist")),
-        AuthKeys::Object(values) => Verifier::with_held(place, auth, values).map(|(made, _)| made),
-        AuthKeys::Values(values) => Verifier::at(place, auth, values),
+        AuthKeys::Object(values) => {
+            Verifier::with_held(info, auth, values).map(|(verifier, _)| verifier)
+        }
+        AuthKeys::Values(values) => Verifier::at(info, auth, values),
     };
-    made.map_err(|error: Unusable| error.to_string())
+    verifier.map_err(|error: Unusable| error.to_string())
 }
 
-/// Returns the part of the webhook endpoint's URL before the path, such as `https://hooks.example.com`. It comes
-/// from the flag `--public-url`, or else from the Ingestor's status, or else from the recorded request that is
-/// checked. Empty if none has it.
+/// Returns the endpoint's URL before the path: by the flag, else the Ingestor's status, else the capture; or nothing.
 fn public_url(args: &Args, ingestor: &Ingestor, captured: &CapturedRequest) -> String {
     let status = ingestor.status.as_ref();
     let endpoint = status.and_then(|status| status.endpoint.as_deref());
@@ -364,26 +369,25 @@ fn public_url(args: &Args, ingestor: &Ingestor, captured: &CapturedRequest) -> S
     args.public_url
         .clone()
         .or(from_status)
-        .or_else(|| captured.base())
+        .or_else(|| captured.base_url())
         .or_else(|| host.map(|host| format!("https://{host}")))
         .unwrap_or_default()
 }
 
-/// Returns whether a URL has an IP address and a port instead of a host name. The URL of a gateway is of this form
-/// until somebody sets its public URL.
+/// Returns whether a URL has an IP address and a port, as a gateway's has until somebody sets its public URL.
 fn has_ip_host(url: &str) -> bool {
     let host = url.split_once("://").map(|(_, host)| host);
     host.is_some_and(|host| host.parse::<SocketAddr>().is_ok())
 }
 
-fn certificates(args: &Args) -> Result<Vec<CertificateDer<'static>>, Failure> {
+fn read_client_certificates(args: &Args) -> Result<Vec<CertificateDer<'static>>, Failure> {
     let Some(path) = &args.client_cert else {
         return Ok(Vec::new());
     };
-    let wrong = |why: &dyn std::fmt::Display| {
+    let unreadable = |why: &dyn std::fmt::Display| {
         Failure::usage(format!("read certificates of {}: {why}", path.display()))
     };
-    let pem = fs::read(path).map_err(|error| wrong(&error))?;
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
-    all.map_err(|error| wrong(&error))
+    let pem = fs::read(path).map_err(|error| unreadable(&error))?;
+    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
+    certificates.map_err(|error| unreadable(&error))
 }

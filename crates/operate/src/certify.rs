@@ -35,15 +35,14 @@ use peer::{
     ca::{self, Authority, LEAF_DAYS, Pair},
 };
 
-/// Interval at which `--watch` checks whether the certificate authority has changed, or the certificate must be
-/// renewed.
+/// Interval at which `--watch` checks whether the authority has changed or the certificate must be renewed.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Age at which a certificate is renewed: two thirds of its lifetime, so that a failure leaves days to fix it.
 const RENEW_AFTER: Duration = Duration::from_hours(LEAF_DAYS as u64 * 24 * 2 / 3);
 
 /// How long open connections to `/livez`, `/readyz` and `/metrics` may take when the process ends.
-const GRACE: Duration = Duration::from_secs(1);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
 /// The arguments of `zen-fabric certify`.
 #[derive(clap::Args, Debug)]
@@ -129,7 +128,7 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     match &args.command {
         Command::Ca(args) => run_ca(args, environment, streams).await,
-        Command::Peer(args) => peer(args, streams).await,
+        Command::Peer(args) => run_peer(args, streams).await,
     }
 }
 
@@ -138,37 +137,35 @@ async fn run_ca(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let create = || Authority::create(Some(SystemClock.now())).map(|(_, pair)| pair);
     let Some(name) = &args.secret else {
         let dir = args.out.clone().unwrap_or_default();
-        let done = ensure_ca_in_files(&dir, create)?;
-        writeln!(streams.out, "{}: {done}", dir.display())?;
+        let outcome = ensure_ca_in_files(&dir)?;
+        writeln!(streams.out, "{}: {outcome}", dir.display())?;
         return Ok(Exit::Success);
     };
     let client = connection::connect(args.kubeconfig.as_deref(), environment).await?;
     let namespace = args.namespace.as_deref();
     let namespace = namespace.or_else(|| command::variable(environment, "ZEN_FABRIC_NAMESPACE"));
     let namespace = namespace.map_or_else(|| Config::default().fleet.namespace, str::to_owned);
-    let done = ensure_ca_in_secret(client, &namespace, name, &args.fleet, create).await?;
-    writeln!(streams.out, "secret {namespace}/{name}: {done}")?;
+    let outcome = ensure_ca_in_secret(client, &namespace, name, &args.fleet).await?;
+    writeln!(streams.out, "secret {namespace}/{name}: {outcome}")?;
     Ok(Exit::Success)
 }
 
 const CREATED: &str = "made a new authority";
 const ALREADY_EXISTS: &str = "already has a CA, which was left as it is";
 
-fn ensure_ca_in_files(
-    dir: &Path,
-    create: impl FnOnce() -> Result<Pair, ca::Error>,
-) -> Result<&'static str, Failure> {
+fn create_ca() -> Result<Pair, ca::Error> {
+    Authority::create(Some(SystemClock.now())).map(|(_, pair)| pair)
+}
+
+fn ensure_ca_in_files(dir: &Path) -> Result<&'static str, Failure> {
     if dir.join("tls.crt").exists() || dir.join("tls.key").exists() {
-        Authority::read(dir).map_err(|source| {
-            let object = format!("authority in {}", dir.display());
-            Error { object, source }
-        })?;
+        let object = format!("authority in {}", dir.display());
+        Authority::read(dir).map_err(|source| Error { object, source })?;
         return Ok(ALREADY_EXISTS);
     }
-    create()?.keep(dir)?;
+    create_ca()?.keep(dir)?;
     Ok(CREATED)
 }
 
@@ -177,35 +174,33 @@ async fn ensure_ca_in_secret(
     namespace: &str,
     name: &str,
     fleet: &str,
-    create: impl FnOnce() -> Result<Pair, ca::Error>,
 ) -> Result<&'static str, Failure> {
     let object = format!("secret {namespace}/{name}");
-    let all = format!("/api/v1/namespaces/{namespace}/secrets");
-    let stored =
-        async || cluster::get_optional(&client, object.clone(), format!("{all}/{name}")).await;
-    if let Some(secret) = stored().await? {
-        return check_existing_ca(&object, secret);
+    let collection = format!("/api/v1/namespaces/{namespace}/secrets");
+    let uri = format!("{collection}/{name}");
+    let get_secret = async || cluster::get_optional(&client, object.clone(), uri.clone()).await;
+    if let Some(secret) = get_secret().await? {
+        return check_existing_ca(object, secret);
     }
-    let pair = create()?;
+    let pair = create_ca()?;
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls",
         "metadata": { "name": name, "labels": { "zen.io/fleet": fleet } },
         "stringData": { "tls.crt": pair.certificate, "tls.key": *pair.key },
     });
-    match cluster::create(&client, object.clone(), all.clone(), &secret).await {
+    match cluster::create(&client, object.clone(), collection, &secret).await {
         Ok(_) => Ok(CREATED),
         // Another one was quicker: its authority is as good.
-        Err(failure) if failure.cause.code() == Some(409) => match stored().await? {
-            Some(secret) => check_existing_ca(&object, secret),
+        Err(failure) if failure.cause.code() == Some(409) => match get_secret().await? {
+            Some(secret) => check_existing_ca(object, secret),
             None => Err(failure.into()),
         },
         Err(failure) => Err(failure.into()),
     }
 }
 
-/// Checks that an existing Secret has a usable certificate authority, from which Pods can get certificates. Changes
-/// nothing, and returns a text that tells the user that the old authority was kept.
-fn check_existing_ca(object: &str, secret: Value) -> Result<&'static str, Failure> {
+/// Checks that an existing Secret has a usable certificate authority, and returns the message for the user.
+fn check_existing_ca(object: String, secret: Value) -> Result<&'static str, Failure> {
     let data = serde_json::from_value::<Secret>(secret)?.data;
     let text = |name: &str| {
         let stored = data.as_ref().and_then(|data| data.get(name));
@@ -213,16 +208,12 @@ fn check_existing_ca(object: &str, secret: Value) -> Result<&'static str, Failur
         Zeroizing::new(String::from_utf8_lossy(bytes).into_owned())
     };
     let (certificate, key) = (text("tls.crt"), text("tls.key"));
-    Authority::of(("tls.crt".into(), &certificate), ("tls.key".into(), &key)).map_err(
-        |source| {
-            let object = object.to_owned();
-            Error { object, source }
-        },
-    )?;
+    Authority::of(("tls.crt".into(), &certificate), ("tls.key".into(), &key))
+        .map_err(|source| Error { object, source })?;
     Ok(ALREADY_EXISTS)
 }
 
-async fn peer(args: &Peer, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
+async fn run_peer(args: &Peer, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let role = match args.role {
         PeerRole::Core => Role::Core,
         PeerRole::Gateway => Role::Gateway,
@@ -230,11 +221,11 @@ async fn peer(args: &Peer, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let identity =
         PeerIdentity::new(&args.fleet, role, args.pod_name.as_deref()).map_err(Failure::usage)?;
     // Before the authority is read: one that is replaced meanwhile then counts as new.
-    let known = ca_digest(&args.ca);
+    let signer_digest = ca_digest(&args.ca);
     issue(args, &identity)?;
     writeln!(streams.out, "{}: {identity}", args.out.display())?;
     if args.watch {
-        keep_renewing(args, &identity, known, streams).await?;
+        keep_renewing(args, &identity, signer_digest, streams).await?;
     }
     Ok(Exit::Success)
 }
@@ -254,12 +245,11 @@ fn ca_digest(dir: &Path) -> Option<[u8; 32]> {
     Some(digest.finalize().into())
 }
 
-/// Renews the certificate until a signal comes. A failure leaves the old one in place, and `/readyz`
-/// says why.
+/// Renews the certificate until a signal comes. A failure leaves the old one in place, and `/readyz` says why.
 async fn keep_renewing(
     args: &Peer,
     identity: &PeerIdentity,
-    mut known: Option<[u8; 32]>,
+    mut signer_digest: Option<[u8; 32]>,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     let readiness = Readiness::new();
@@ -280,16 +270,16 @@ async fn keep_renewing(
     let renewing = async {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            let (now, found) = (SystemClock.instant(), ca_digest(&args.ca));
+            let (now, current_digest) = (SystemClock.instant(), ca_digest(&args.ca));
             let is_due = now.duration_since(issued_at) >= RENEW_AFTER;
-            if !is_due && (found.is_none() || found == known) {
+            if !is_due && (current_digest.is_none() || current_digest == signer_digest) {
                 continue;
             }
             match issue(args, identity) {
                 Ok(()) => {
                     info!(%identity, "made a new certificate");
                     gate.open();
-                    (issued_at, known) = (now, found);
+                    (issued_at, signer_digest) = (now, current_digest);
                 }
                 Err(failure) => {
                     let why: &dyn std::error::Error = &failure;
@@ -307,7 +297,7 @@ async fn keep_renewing(
         _ = signals.next() => {}
         () = renewing => {}
     }
-    tasks.stop(GRACE).await.ok();
+    tasks.stop(SHUTDOWN_GRACE).await.ok();
     Ok(())
 }
 
@@ -318,12 +308,9 @@ mod tests {
     #[test]
     fn incomplete_ca_is_kept_and_reported() {
         let dir = tempfile::tempdir().unwrap();
-        let create = || Authority::create(None).map(|(_, pair)| pair);
-        assert_eq!(ensure_ca_in_files(dir.path(), create).unwrap(), CREATED);
+        assert_eq!(ensure_ca_in_files(dir.path()).unwrap(), CREATED);
         fs::remove_file(dir.path().join("tls.crt")).unwrap();
-        let message = ensure_ca_in_files(dir.path(), create)
-            .unwrap_err()
-            .to_string();
+        let message = ensure_ca_in_files(dir.path()).unwrap_err().to_string();
         assert!(message.contains("delete it"), "{message}");
         assert!(message.contains("tls.crt"), "{message}");
     }

@@ -11,8 +11,7 @@ use super::{
 };
 use api::duration;
 
-/// Severities of Zen Fabric, the highest first, each with a number. Objects of Zen Watcher have a numeric priority
-/// instead: it becomes the first severity whose number it reaches.
+/// Severities, the highest first, each with the lowest priority of Zen Watcher that becomes it.
 const SEVERITIES: [(&str, f64); 5] = [
     ("critical", 0.9),
     ("high", 0.7),
@@ -21,12 +20,10 @@ const SEVERITIES: [(&str, f64); 5] = [
     ("info", 0.0),
 ];
 
-/// Maximum number of items that are read from a list in an object of Zen Watcher, such as the fields that it copies
-/// from events. An Observation has room for so many copied fields (`details`).
+/// Maximum number of items that are read from an old list: an Observation has room for so many `details`.
 pub(super) const MAX_LIST_ITEMS: usize = 64;
 
-/// Fields that Zen Watcher always compares when it looks for duplicates of an event, whatever the object's
-/// `dedup.fields` says.
+/// Fields that Zen Watcher always compares to find duplicates, whatever `dedup.fields` says.
 const IDENTIFYING_FIELDS: [&str; 6] = [
     "vulnerabilityID",
     "rule",
@@ -40,137 +37,127 @@ const IDENTIFYING_FIELDS: [&str; 6] = [
 const MAX_DEDUP_WINDOW: Duration = Duration::from_hours(24);
 
 /// Rounds a number to an integer that is at least 1.
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "rates are far below where an f64 skips integers, and the cast saturates"
+)]
 pub(super) fn round_to_count(number: f64) -> u64 {
-    // Rates of files: far below where an f64 skips integers, and a cast of anything else saturates.
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "see above"
-    )]
-    let whole = number.round() as u64;
-    whole.max(1)
+    (number.round() as u64).max(1)
 }
 
 pub(super) fn severity_by_priority(priority: f64) -> &'static str {
-    let found = SEVERITIES.iter().find(|(_, lowest)| priority >= *lowest);
-    found.map_or("info", |(name, _)| name)
+    let highest_reached = SEVERITIES.iter().find(|(_, lowest)| priority >= *lowest);
+    highest_reached.map_or("info", |(name, _)| name)
 }
 
 pub(super) fn severity_by_name(name: &str) -> String {
-    let name = name.to_lowercase();
-    if name == "unknown" {
-        "info".to_owned()
-    } else {
-        name
+    match &*name.to_lowercase() {
+        "unknown" => "info".to_owned(),
+        name => name.to_owned(),
+    }
+}
+
+pub(super) fn category_by_domain(domain: String) -> String {
+    match &*domain {
+        "custom" => "operations".to_owned(),
+        _ => domain,
     }
 }
 
 /// Returns a list or a text as a literal of the expression language CEL.
-pub(super) fn literal(value: impl Into<Value>) -> String {
+pub(super) fn cel_literal(value: impl Into<Value>) -> String {
     // JSON's texts and lists are CEL's, too.
     value.into().to_string()
 }
 
 /// Converts a path in Zen Watcher's mapping, such as `$.report.summary`, to a CEL expression.
-fn path(from: &str) -> Option<String> {
+fn path_to_cel(from: &str) -> Option<String> {
     let from = from.strip_prefix("$.").unwrap_or(from);
     let mut expression = "body".to_owned();
     for part in from.split('.') {
-        let plain = |char: char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-' | '/');
-        if part.is_empty() || !part.chars().all(plain) {
+        let is_allowed =
+            |char: char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-' | '/');
+        if part.is_empty() || !part.chars().all(is_allowed) {
             return None;
         }
-        let is_name = part
-            .chars()
-            .all(|char| char.is_ascii_alphabetic() || char == '_');
-        if is_name {
+        let is_letter = |char: char| char.is_ascii_alphabetic() || char == '_';
+        if part.chars().all(is_letter) {
             write!(expression, ".?{part}").ok();
         } else {
-            write!(expression, "[?{}]", literal(part)).ok();
+            write!(expression, "[?{}]", cel_literal(part)).ok();
         }
     }
     Some(expression)
 }
 
 /// Converts the spec of a Zen Watcher object to that of an Ingestor, except for its event source.
-pub(super) fn spec(
+pub(super) fn convert_spec(
     old: &mut Fields,
     name: &str,
     is_informer: bool,
     unmapped: &mut Vec<UnmappedField>,
 ) -> Map<String, Value> {
-    let mut normalize = vec!["normalization".to_owned()];
+    let mut sections = vec!["normalization".to_owned()];
     for index in 0..MAX_LIST_ITEMS {
         let at = |field: &str| format!("destinations.{index}.{field}");
-        let resource = old
-            .peek_text(&at("gvr.resource"))
-            .or_else(|| old.peek_text(&at("value")));
+        let resource = old.peek_text(&at("gvr.resource"));
+        let resource = resource.or_else(|| old.peek_text(&at("value")));
         if resource == Some("observations") {
             for field in ["type", "name", "value", "gvr"] {
                 old.take(&at(field));
             }
-            normalize.push(at("mapping"));
+            sections.push(at("mapping"));
         }
     }
     let mut spec = Map::new();
-    if old.flag("enabled") == Some(false) {
+    if old.take_bool("enabled") == Some(false) {
         set(&mut spec, "enabled", false);
     }
-    let (normalize, details) = convert_normalize(old, &normalize, name, is_informer);
+    let (normalize, details) = convert_normalize(old, &sections, name, is_informer);
     set(&mut spec, "normalize", normalize);
-    let filters = filters(old);
+    let filters = convert_filters(old);
     if !filters.is_empty() {
         set(&mut spec, "filters", filters);
     }
-    if let Some(dedup) = dedup(old, &details, is_informer, unmapped) {
+    if let Some(dedup) = convert_dedup(old, &details, is_informer, unmapped) {
         set(&mut spec, "dedup", dedup);
     }
-    let output = output(old);
+    let output = convert_output(old);
     if !output.is_empty() {
         set(&mut spec, "output", json!({ "observation": output }));
     }
     spec
 }
 
-/// Removes the field `field` from several places in the object of Zen Watcher that is converted to an Ingestor, and
-/// returns the first value found.
+/// Takes `field` out of each of these sections of the old spec, and returns the first value.
 fn take_first<T>(
-    places: &[String],
+    sections: &[String],
     field: &str,
     mut take: impl FnMut(&str) -> Option<T>,
 ) -> Option<T> {
-    let all: Vec<T> = places
-        .iter()
-        .filter_map(|place| take(&format!("{place}.{field}")))
-        .collect();
-    all.into_iter().next()
+    let paths = sections.iter().map(|section| format!("{section}.{field}"));
+    let values: Vec<T> = paths.filter_map(|path| take(&path)).collect();
+    values.into_iter().next()
 }
 
-/// Returns the new Ingestor's field `normalize`, which says how it makes Observations of events. Also returns the
-/// fields that it copies from each event into the Observation's `details`: their names, and the CEL expressions
-/// that read them.
+/// Returns the Ingestor's `normalize`, and the CEL expressions of its `details` by their names.
 fn convert_normalize(
     old: &mut Fields,
-    places: &[String],
+    sections: &[String],
     name: &str,
     is_informer: bool,
 ) -> (Value, BTreeMap<String, String>) {
-    let category = take_first(places, "domain", |path| old.text(path));
-    let category = category.map(|domain| {
-        if domain == "custom" {
-            "operations".to_owned()
-        } else {
-            domain
-        }
-    });
-    let event = take_first(places, "type", |path| old.text(path));
-    let event = event.map(|event| event.replace('-', "_"));
+    let category = take_first(sections, "domain", |path| old.take_text(path));
+    let category = category.map(category_by_domain);
+    let event_type = take_first(sections, "type", |path| old.take_text(path));
+    let event_type = event_type.map(|event_type| event_type.replace('-', "_"));
     let constant = |value: Option<String>, default: &str| json!({ "value": value.unwrap_or_else(|| default.to_owned()) });
     let mut new = Map::new();
     set(&mut new, "category", constant(category, "security"));
-    set(&mut new, "eventType", constant(event, "custom_event"));
-    set(&mut new, "severity", severity(old, places));
-    if let Some(source) = old.text("source").filter(|source| source != name) {
+    set(&mut new, "eventType", constant(event_type, "custom_event"));
+    set(&mut new, "severity", convert_severity(old, sections));
+    if let Some(source) = old.take_text("source").filter(|source| source != name) {
         set(&mut new, "source", json!({ "value": source }));
     }
     if is_informer {
@@ -182,30 +169,29 @@ fn convert_normalize(
         });
         set(&mut new, "resource", resource);
     }
-    let mapped = field_mappings(old, places);
+    let expressions = field_mappings(old, sections);
     let mut details = Map::new();
-    for (name, expression) in &mapped {
+    for (name, expression) in &expressions {
         set(&mut details, name, json!({ "expression": expression }));
     }
     // Details held the whole event.
     set(&mut details, "raw", json!({ "expression": "body" }));
     set(&mut new, "details", details);
-    (new.into(), mapped)
+    (new.into(), expressions)
 }
 
-/// Returns the fields that an object of Zen Watcher copies from each event into the Observation. Each has its name in
-/// the Observation, and a CEL expression that reads it from the event.
-fn field_mappings(old: &mut Fields, places: &[String]) -> BTreeMap<String, String> {
+/// Returns the CEL expression of each field that the old object copies from events, by its name in the Observation.
+fn field_mappings(old: &mut Fields, sections: &[String]) -> BTreeMap<String, String> {
     let mut mapped = BTreeMap::new();
-    for place in places {
+    for section in sections {
         for index in 0..MAX_LIST_ITEMS {
-            let at = |field: &str| format!("{place}.fieldMapping.{index}.{field}");
-            let Some(path) = old.peek_text(&at("from")).and_then(path) else {
+            let at = |field: &str| format!("{section}.fieldMapping.{index}.{field}");
+            let Some(path) = old.peek_text(&at("from")).and_then(path_to_cel) else {
                 continue;
             };
             let value = with_transform(old, &at("transform"), path);
             old.take(&at("from"));
-            if let Some(name) = old.text(&at("to")) {
+            if let Some(name) = old.take_text(&at("to")) {
                 mapped.entry(name).or_insert(value);
             }
         }
@@ -213,59 +199,60 @@ fn field_mappings(old: &mut Fields, places: &[String]) -> BTreeMap<String, Strin
     mapped
 }
 
-fn with_transform(old: &mut Fields, at: &str, path: String) -> String {
-    let change = |value: &Value| match value.as_str()? {
+/// Adds the change of case that the old object asks for at `transform_path` to a CEL expression.
+fn with_transform(old: &mut Fields, transform_path: &str, expression: String) -> String {
+    let method = |value: &Value| match value.as_str()? {
         "lower" => Some("lowerAscii"),
         "upper" => Some("upperAscii"),
         _ => None,
     };
-    match old.read(at, change) {
-        Some(change) => format!("{path}.optMap(value, string(value).{change}())"),
-        None => path,
+    match old.take_with(transform_path, method) {
+        Some(method) => format!("{expression}.optMap(value, string(value).{method}())"),
+        None => expression,
     }
 }
 
-fn severity(old: &mut Fields, places: &[String]) -> Value {
+fn convert_severity(old: &mut Fields, sections: &[String]) -> Value {
     let mut map = BTreeMap::new();
-    let take = |path: &str| old.read(path, |value| value.as_object().cloned());
-    for (text, priority) in take_first(places, "priority", take).unwrap_or_default() {
+    let take = |path: &str| old.take_with(path, |value| value.as_object().cloned());
+    for (text, priority) in take_first(sections, "priority", take).unwrap_or_default() {
         let priority = priority.as_f64().unwrap_or(0.5);
         map.insert(text, severity_by_priority(priority).to_owned());
     }
-    let take = |path: &str| old.read(path, |value| value.as_object().cloned());
-    for (text, name) in take_first(places, "severityMap", take).unwrap_or_default() {
+    let take = |path: &str| old.take_with(path, |value| value.as_object().cloned());
+    for (text, name) in take_first(sections, "severityMap", take).unwrap_or_default() {
         map.insert(text, severity_by_name(name.as_str().unwrap_or_default()));
     }
     if map.is_empty() {
         return json!({ "expression": "body.?severity.or(body.?priority)", "default": "medium" });
     }
     let texts: Vec<&String> = map.keys().collect();
-    let texts = literal(json!(texts));
+    let texts = cel_literal(json!(texts));
     // Any field of the event that has one of the values.
     let expression = format!("body.filter(name, body[name] in {texts}).map(name, body[name])[?0]");
     json!({ "expression": expression, "map": map, "default": "medium" })
 }
 
-fn filters(old: &mut Fields) -> Vec<Value> {
-    let places = ["processing.filter", "filters", "filter"].map(str::to_owned);
-    if take_first(&places, "enabled", |path| old.flag(path)) == Some(false) {
-        for place in &places {
-            old.take(place);
+fn convert_filters(old: &mut Fields) -> Vec<Value> {
+    let sections = ["processing.filter", "filters", "filter"].map(str::to_owned);
+    if take_first(&sections, "enabled", |path| old.take_bool(path)) == Some(false) {
+        for section in &sections {
+            old.take(section);
         }
         return Vec::new();
     }
-    let mut new = Vec::new();
-    let mut add = |name: &str, keep: String| new.push(json!({ "name": name, "keepIf": keep }));
-    let lowest = take_first(&places, "minPriority", |path| old.number(path));
-    let lowest = lowest.map(severity_by_priority).map(str::to_owned);
-    let named = take_first(&places, "minSeverity", |path| old.text(path));
-    if let Some(lowest) = named.map(|name| severity_by_name(&name)).or(lowest) {
-        let names = SEVERITIES.iter().map(|(name, _)| *name);
-        let last = SEVERITIES.iter().position(|(name, _)| *name == lowest);
-        let kept: Vec<&str> = names
-            .take(last.map_or(SEVERITIES.len(), |last| last + 1))
-            .collect();
-        add("severity", format!("event.severity in {}", literal(kept)));
+    let mut filters = Vec::new();
+    let mut add =
+        |name: &str, keep_if: String| filters.push(json!({ "name": name, "keepIf": keep_if }));
+    let by_priority = take_first(&sections, "minPriority", |path| old.take_number(path));
+    let by_name = take_first(&sections, "minSeverity", |path| old.take_text(path));
+    let by_name = by_name.map(|name| severity_by_name(&name));
+    let by_priority = by_priority.map(severity_by_priority);
+    if let Some(lowest) = by_name.as_deref().or(by_priority) {
+        let names = SEVERITIES.map(|(name, _)| name);
+        let down_to_lowest = names.split_inclusive(|name| *name == lowest).next();
+        let list = cel_literal(down_to_lowest.unwrap_or_default());
+        add("severity", format!("event.severity in {list}"));
     }
     for (field, name, value) in [
         ("Severity", "severities", "event.severity"),
@@ -278,65 +265,58 @@ fn filters(old: &mut Fields) -> Vec<Value> {
         ("Categories", "categories", "event.category"),
         ("EventTypes", "event-types", "event.eventType"),
     ] {
-        let mut list = |field: String| {
-            let lists = places
-                .iter()
-                .map(|place| old.texts(&format!("{place}.{field}")));
-            let texts: Vec<String> = lists.flatten().collect();
-            let texts = texts.into_iter();
-            let texts = texts.map(|text| {
-                if name == "severities" {
-                    severity_by_name(&text)
-                } else {
-                    text
-                }
-            });
-            texts.collect::<Vec<_>>()
+        let mut take_list = |field: String| {
+            let mut texts = Vec::new();
+            for section in &sections {
+                texts.extend(old.take_texts(&format!("{section}.{field}")));
+            }
+            if name == "severities" {
+                texts = texts.iter().map(|text| severity_by_name(text)).collect();
+            }
+            texts
         };
-        let only = list(format!("include{field}"));
-        let mut never = list(format!("exclude{field}"));
-        never.extend(list(format!("ignore{field}")));
-        if !only.is_empty() {
-            add(name, format!("{value} in {}", literal(only)));
+        let included = take_list(format!("include{field}"));
+        let mut excluded = take_list(format!("exclude{field}"));
+        excluded.extend(take_list(format!("ignore{field}")));
+        if !included.is_empty() {
+            add(name, format!("{value} in {}", cel_literal(included)));
         }
-        if !never.is_empty() {
-            add(
-                &format!("no-{name}"),
-                format!("!({value} in {})", literal(never)),
-            );
+        if !excluded.is_empty() {
+            let list = cel_literal(excluded);
+            add(&format!("no-{name}"), format!("!({value} in {list})"));
         }
     }
-    new
+    filters
 }
 
-fn dedup(
+fn convert_dedup(
     old: &mut Fields,
     details: &BTreeMap<String, String>,
     is_informer: bool,
     unmapped: &mut Vec<UnmappedField>,
 ) -> Option<Value> {
-    let places = ["processing.dedup", "deduplication", "dedup"].map(str::to_owned);
-    let off = take_first(&places, "enabled", |path| old.flag(path)) == Some(false);
-    let strategy = take_first(&places, "strategy", |path| old.text(path));
-    let window = take_first(&places, "window", |path| old.text(path));
-    let seconds = take_first(&places, "windowSeconds", |path| old.number(path));
-    let named = take_first(&places, "fields", |path| {
-        Some(old.texts(path)).filter(|all| !all.is_empty())
+    let sections = ["processing.dedup", "deduplication", "dedup"].map(str::to_owned);
+    let is_disabled = take_first(&sections, "enabled", |path| old.take_bool(path)) == Some(false);
+    let strategy = take_first(&sections, "strategy", |path| old.take_text(path));
+    let window = take_first(&sections, "window", |path| old.take_text(path));
+    let seconds = take_first(&sections, "windowSeconds", |path| old.take_number(path));
+    let key_fields = take_first(&sections, "fields", |path| {
+        Some(old.take_texts(path)).filter(|fields| !fields.is_empty())
     });
-    if off || (strategy.is_none() && window.is_none() && seconds.is_none() && named.is_none()) {
+    if is_disabled
+        || (strategy.is_none() && window.is_none() && seconds.is_none() && key_fields.is_none())
+    {
         return None;
     }
-    let named = named.unwrap_or_default();
-    let fields = if strategy.as_deref() == Some("key") && !named.is_empty() {
-        let fields = named
-            .iter()
-            .map(|name| dedup_field(name, details, unmapped));
-        fields.collect()
+    let key_fields = key_fields.unwrap_or_default();
+    let fields = if strategy.as_deref() == Some("key") && !key_fields.is_empty() {
+        let convert = |name: &String| dedup_field(name, details, unmapped);
+        key_fields.iter().map(convert).collect()
     } else {
-        if !named.is_empty() {
+        if !key_fields.is_empty() {
             unmapped.push(UnmappedField {
                 field: "spec.dedup.fields".to_owned(),
-                why: "with this strategy Zen Watcher compares whole events, whatever stands here",
+                advice: "with this strategy Zen Watcher compares whole events, whatever stands here",
             });
         }
         whole_event_fields(details, is_informer)
@@ -348,31 +328,29 @@ fn dedup(
     Some(json!({ "strategy": "fingerprint", "fields": fields, "window": window }))
 }
 
-/// Returns the fields that an Ingestor must compare to find duplicates, if it is converted from a Zen Watcher
-/// object that compared whole events. Usually this is the whole `body`. For changes of Kubernetes objects, these
-/// are the fields in which their Observations differ, such as the severity and the resource.
+/// Returns the fields to compare where Zen Watcher compared whole events: the `body`, or for changes of Kubernetes
+/// objects the fields in which their Observations differ.
 fn whole_event_fields(details: &BTreeMap<String, String>, is_informer: bool) -> Vec<String> {
     if !is_informer {
         return vec!["body".to_owned()];
     }
-    let own = ["eventType", "severity", "resource"].map(str::to_owned);
+    let always = ["eventType", "severity", "resource"].map(str::to_owned);
     let identifying = IDENTIFYING_FIELDS
         .iter()
         .filter_map(|name| details.get(*name).cloned());
-    own.into_iter().chain(identifying).collect()
+    always.into_iter().chain(identifying).collect()
 }
 
-/// Converts the name of a field by which Zen Watcher finds duplicates into the name or CEL expression that an Ingestor
-/// needs. The name may be that of an Observation's field, such as `severity`, or of an entry in `details`, which has
-/// its CEL expression. Any other is taken for a field of the event's body.
+/// Converts the name of a field that finds duplicates. It is one of an Observation, such as `severity`, or of
+/// `details`; any other is taken for a field of the event's body.
 fn dedup_field(
     name: &str,
     details: &BTreeMap<String, String>,
     unmapped: &mut Vec<UnmappedField>,
 ) -> String {
     let name = name.strip_prefix("spec.").unwrap_or(name);
-    let known = ["source", "category", "severity", "eventType", "resource"];
-    if known.contains(&name) || name.starts_with("resource.") {
+    let observation_fields = ["source", "category", "severity", "eventType", "resource"];
+    if observation_fields.contains(&name) || name.starts_with("resource.") {
         return name.to_owned();
     }
     if let Some(mapped) = details.get(name) {
@@ -380,33 +358,30 @@ fn dedup_field(
     }
     unmapped.push(UnmappedField {
         field: format!("spec.dedup.fields: {name}"),
-        why: "is read from the event itself. Events without it are all equal, so remove it if they have none",
+        advice: "is read from the event itself. Events without it are all equal, so remove it if they have none",
     });
-    path(name).unwrap_or_else(|| "body".to_owned())
+    path_to_cel(name).unwrap_or_else(|| "body".to_owned())
 }
 
 /// Reads a duration that may have days, such as `7d`.
 fn parse_duration(text: &str) -> Option<Duration> {
-    match text.strip_suffix('d') {
-        Some(days) => Some(Duration::from_hours(
-            days.parse::<u64>().ok()?.checked_mul(24)?,
-        )),
-        None => duration::parse(text).ok(),
-    }
+    let Some(days) = text.strip_suffix('d') else {
+        return duration::parse(text).ok();
+    };
+    let hours = days.parse::<u64>().ok()?.checked_mul(24)?;
+    Some(Duration::from_hours(hours))
 }
 
-fn output(old: &mut Fields) -> Map<String, Value> {
+fn convert_output(old: &mut Fields) -> Map<String, Value> {
     let mut new = Map::new();
-    let ttl = old.read("ttl.default", |value| parse_duration(value.as_str()?));
+    let ttl = old.take_with("ttl.default", |value| parse_duration(value.as_str()?));
     if let Some(ttl) = ttl {
         set(&mut new, "ttlSecondsAfterCreation", ttl.as_secs().max(60));
     }
-    let limited = old.flag("rateLimit.enabled") != Some(false);
-    let second = old
-        .number("rateLimit.requestsPerSecond")
-        .map(|rate| rate * 60.0);
-    let minute = old.number("rateLimit.observationsPerMinute");
-    if limited && let Some(rate) = minute.or(second) {
+    let is_limited = old.take_bool("rateLimit.enabled") != Some(false);
+    let per_second = old.take_number("rateLimit.requestsPerSecond");
+    let per_minute = old.take_number("rateLimit.observationsPerMinute");
+    if is_limited && let Some(rate) = per_minute.or_else(|| Some(per_second? * 60.0)) {
         set(&mut new, "maxPerMinute", round_to_count(rate));
         old.take("rateLimit.burst");
     }

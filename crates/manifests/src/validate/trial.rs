@@ -15,6 +15,7 @@ use base::{
     Event, IngestorUid, LogId, Millis, Origin, PayloadDigest, Position, Record, RecordId,
     SpecDigest,
 };
+use command::cluster::text_at;
 use decide::{
     names,
     pipeline::{Compiled, Verdict},
@@ -35,29 +36,25 @@ enum Sample {
 
 impl Sample {
     fn read(file: &Input) -> Result<Self, String> {
+        let is_object = |document: &Document| document.object.get("apiVersion").is_some();
         let objects = match documents::read(file) {
-            Ok(objects) => Some(objects),
+            Ok(objects) if objects.iter().all(is_object) => objects,
             // Of a large YAML file, the reader takes only a part.
             Err(error) if file.text.starts_with("apiVersion:") => {
-                let why = error.message;
-                return Err(format!(
-                    "{why}\nFor many objects, use `kubectl get --output json`"
-                ));
+                let hint = "For many objects, use `kubectl get --output json`";
+                return Err(format!("{}\n{hint}", error.message));
             }
-            Err(_) => None,
-        };
-        let is_object = |one: &Document| one.object.get("apiVersion").is_some();
-        let objects = objects.filter(|all| all.iter().all(is_object));
-        let Some(objects) = objects else {
-            return verify::capture(file.text.as_bytes()).map(Self::Request);
+            Ok(_) | Err(_) => {
+                return verify::parse_capture(file.text.as_bytes()).map(Self::Request);
+            }
         };
         let (mut observations, mut others) = (Vec::new(), Vec::new());
-        for one in objects {
-            if kind(&one.object) == "Observation" {
-                let read = Item::read(one.object.to_string().into());
-                observations.push(read.map_err(|error| format!("{}: {error}", one.title()))?);
+        for document in objects {
+            if kind(&document.object) == "Observation" {
+                let item = Item::read(document.object.to_string().into());
+                observations.push(item.map_err(|error| format!("{}: {error}", document.title()))?);
             } else {
-                others.push(one.object);
+                others.push(document.object);
             }
         }
         Ok(Self::Objects {
@@ -67,12 +64,9 @@ impl Sample {
     }
 }
 
-/// Tries valid documents on the request or the objects in `file`. Two runs give the same text, so that it can be
-/// compared.
-///
-/// # Errors
-/// The file has neither objects nor a captured request.
-pub(super) fn run(documents: &[&Document], file: &Input) -> Result<String, String> {
+/// Tries valid documents on the request or the objects in `file`, and fails if it has neither. Two runs give the same
+/// text, so that it can be compared.
+pub(super) fn run(documents: &[Document], file: &Input) -> Result<String, String> {
     let sample = Sample::read(file)?;
     let texts = documents.iter().filter_map(|document| {
         let object = document.object.clone();
@@ -103,10 +97,8 @@ fn try_ingestor(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
     let compiled = Compiled::new(DecisionSpec::of(ingestor, "")).ok()?;
     let mut texts = Vec::new();
     for event in events {
-        let id = RecordId {
-            log: LogId(0),
-            position: Position(0),
-        };
+        let (log, position) = (LogId(0), Position(0));
+        let id = RecordId { log, position };
         let decision = match event {
             Ok(event) => compiled.decide(&Record { id, event }),
             Err(why) => {
@@ -119,15 +111,7 @@ fn try_ingestor(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
         }
         for item in decision.items {
             texts.push(match item {
-                Verdict::Write(item) => {
-                    let made = json!({
-                        "apiVersion": "zen.watcher.io/v1", "kind": "Observation", "metadata": {}, "spec": item.spec,
-                    });
-                    let shown = Item::read(made.to_string().into());
-                    let shown = shown.map_or_else(|_| String::new(), |item| comment(&title(&item)));
-                    let yaml = serde_saphyr::to_string(&made).unwrap_or_default();
-                    format!("---\n{shown}{yaml}")
-                }
+                Verdict::Write(item) => observation_yaml(&json!(item.spec)),
                 Verdict::Filtered { filter } => {
                     comment(&format!("the filter {filter} drops the event"))
                 }
@@ -136,6 +120,16 @@ fn try_ingestor(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
         }
     }
     Some(texts.concat())
+}
+
+/// Returns an Observation as a YAML document, with its title as a comment.
+fn observation_yaml(spec: &Value) -> String {
+    let object = json!({
+        "apiVersion": "zen.watcher.io/v1", "kind": "Observation", "metadata": {}, "spec": spec,
+    });
+    let heading = Item::read(object.to_string().into()).map(|item| comment(&title(&item)));
+    let yaml = serde_saphyr::to_string(&object).unwrap_or_default();
+    format!("---\n{}{yaml}", heading.unwrap_or_default())
 }
 
 fn comment(text: &str) -> String {
@@ -149,13 +143,13 @@ fn request_event(ingestor: &Ingestor, captured: &CapturedRequest) -> Option<Resu
     if let Some((namespace, path)) = verify::endpoint_of(target) {
         // Files may leave the namespace to `kubectl apply`.
         let mut ingestor = ingestor.clone();
-        let home = &mut ingestor.metadata.namespace;
-        home.get_or_insert_with(|| namespace.to_owned());
+        let own_namespace = &mut ingestor.metadata.namespace;
+        own_namespace.get_or_insert_with(|| namespace.to_owned());
         if paths::path_of(&ingestor) != Some((namespace, path)) {
             return None;
         }
     }
-    let now = captured.at.unwrap_or_default();
+    let now = captured.sent_at.unwrap_or_default();
     let request = Request {
         headers: &captured.headers,
         body: captured.body.as_deref().unwrap_or_default(),
@@ -180,18 +174,14 @@ fn request_event(ingestor: &Ingestor, captured: &CapturedRequest) -> Option<Resu
 fn informer_events(ingestor: &Ingestor, objects: &[Value]) -> Option<Vec<Result<Event, String>>> {
     let informer = ingestor.spec.source.informer.as_ref()?;
     let is_followed = |object: &&Value| {
-        let version = object.get("apiVersion").and_then(Value::as_str);
-        let group = version.and_then(|version| version.split_once('/'));
+        let group = text_at(object, "/apiVersion").split_once('/');
         // Only a server knows the plural of a kind.
         let kind = kind(object).to_lowercase();
-        let plurals = [
-            kind.clone(),
-            format!("{kind}s"),
-            format!("{kind}es"),
-            format!("{}ies", kind.trim_end_matches('y')),
-        ];
-        group.map_or("", |(group, _)| group) == informer.group
-            && plurals.contains(&informer.resource)
+        let stem = kind.trim_end_matches('y');
+        let ending = informer.resource.strip_prefix(&kind);
+        let is_plural =
+            matches!(ending, Some("" | "s" | "es")) || informer.resource == format!("{stem}ies");
+        group.map_or("", |(group, _)| group) == informer.group && is_plural
     };
     let json = |object: &Value| {
         let headers = vec![("content-type".into(), "application/json".into())];
@@ -222,22 +212,20 @@ fn trial_event(headers: Headers, body: Vec<u8>) -> Event {
 fn try_destination(
     document: &Document,
     destination: &Destination,
-    observations: &[Item],
+    items: &[Item],
 ) -> Option<String> {
     let rules = Rules::new(&destination.spec).ok()?;
-    let home = destination.metadata.namespace.as_ref();
-    let home = home.filter(|_| !destination.spec.all_namespaces);
-    Some(list_matches(document, "sends", home, observations, |one| {
-        let (choice, mistake) = rules.choose(one);
-        match choice {
-            Choice::Skip => None,
-            Choice::Send => Some(mistake.map_or_else(String::new, |why| format!("# {why}"))),
-            Choice::Refuse(why) => Some(format!("# it can't be sent: {why}")),
-        }
-    }))
+    let namespace = destination.metadata.namespace.as_ref();
+    let namespace = namespace.filter(|_| !destination.spec.all_namespaces);
+    let choose = |item: &Item| match rules.choose(item) {
+        (Choice::Skip, _) => None,
+        (Choice::Send, mistake) => Some(mistake.map_or_else(String::new, |why| format!("# {why}"))),
+        (Choice::Refuse(why), _) => Some(format!("# it can't be sent: {why}")),
+    };
+    Some(list_matches(document, "sends", namespace, items, choose))
 }
 
-fn try_rule(document: &Document, rule: &RemediationRule, observations: &[Item]) -> Option<String> {
+fn try_rule(document: &Document, rule: &RemediationRule, items: &[Item]) -> Option<String> {
     let compiled = Rule::new(&rule.spec).ok()?;
     let ingestor = Identity {
         uid: String::new(),
@@ -246,46 +234,47 @@ fn try_rule(document: &Document, rule: &RemediationRule, observations: &[Item]) 
         name: rule.spec.matches.ingestor.clone(),
     };
     // The annotation with the Ingestor's UID says nothing about a file.
-    let like = names::event(&ingestor, "", 0);
-    let home = rule.metadata.namespace.as_ref();
+    let example_name = names::event(&ingestor, "", 0);
+    let namespace = rule.metadata.namespace.as_ref();
     let kind = &*rule.spec.target.kind;
     // Only a server knows which other kinds have no namespace.
     let is_cluster_wide = rule.spec.action.run.is_some()
         || ["Node", "Namespace", "PersistentVolume"].contains(&kind)
         || kind.starts_with("Cluster");
-    Some(list_matches(document, "takes", home, observations, |one| {
-        if names::beginning(&one.metadata.name) != names::beginning(&like) {
+    let choose = |item: &Item| {
+        if names::beginning(&item.metadata.name) != names::beginning(&example_name) {
             return None;
         }
-        let spec = one.observation().ok()?.spec;
-        match compiled.target(rule, &spec, is_cluster_wide) {
-            Ok(target) => target.map(|it| format!("{}/{}", it.kind, it.name)),
+        match compiled.target(rule, &item.observation().ok()?.spec, is_cluster_wide) {
+            Ok(target) => target.map(|target| format!("{}/{}", target.kind, target.name)),
             Err(error) => Some(format!("# {error}")),
         }
-    }))
+    };
+    Some(list_matches(document, "takes", namespace, items, choose))
 }
 
-/// Returns how many Observations a Destination or a rule chooses, and a line for each with what `choose` says of it.
-/// `home` is the namespace of the Observations that count; `None`: those of all namespaces do.
+/// Returns how many Observations of `namespace` (`None`: of all) a Destination or a rule chooses, and a line for each
+/// with what `choose` says of it.
 fn list_matches(
-    by: &Document,
+    document: &Document,
     verb: &str,
-    home: Option<&String>,
+    namespace: Option<&String>,
     observations: &[Item],
     choose: impl Fn(&Item) -> Option<String>,
 ) -> String {
-    let is_here = |one: &&Item| home.is_none_or(|home| *one.metadata.namespace == **home);
-    let (mut all, mut count, mut lines) = (0, 0, String::new());
-    for one in observations.iter().filter(is_here) {
-        all += 1;
-        if let Some(note) = choose(one) {
-            count += 1;
-            let line = format!("{}  {}  {note}", one.metadata.name, title(one));
+    let is_in_scope =
+        |item: &&Item| namespace.is_none_or(|namespace| *item.metadata.namespace == **namespace);
+    let (mut total, mut matched, mut lines) = (0, 0, String::new());
+    for item in observations.iter().filter(is_in_scope) {
+        total += 1;
+        if let Some(note) = choose(item) {
+            matched += 1;
+            let line = format!("{}  {}  {note}", item.metadata.name, title(item));
             lines += one_line(line.trim_end()).as_str();
             lines.push('\n');
         }
     }
-    format!("{} {verb} {count} of {all}\n{lines}", by.title())
+    format!("{} {verb} {matched} of {total}\n{lines}", document.title())
 }
 
 /// Returns what a chat shows of an Observation in the first line.

@@ -5,9 +5,8 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use secrecy::ExposeSecret as _;
 
 use super::{
-    body_changes,
+    body_changes, build_verifier,
     lookup::{AuthKeys, secret},
-    verifier,
 };
 use api::ingestor::Auth;
 use judge::verify_any_body;
@@ -16,25 +15,22 @@ use verify::{Bad, EndpointInfo, Rejected, Request, SecretBytes, Verifier};
 /// Everything with which a request is verified, to find out why its signature doesn't fit.
 pub(super) struct Diagnosis<'a> {
     pub(super) entries: &'a [(&'a Auth, &'a AuthKeys)],
-    pub(super) place: EndpointInfo<'a>,
-    /// Part before the path, such as `https://example.com`, of the URL to which the sender sent the request.
-    /// `None`: the recorded request has only the path.
-    pub(super) base: Option<String>,
+    pub(super) info: EndpointInfo<'a>,
+    /// The request's URL before the path, such as `https://example.com`; `None`: the capture has only the path.
+    pub(super) base_url: Option<String>,
     pub(super) verifiers: &'a [Verifier],
 }
 
 /// Reason why the signature of a request doesn't fit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// The signature is right, but too old or from the future. The number is its age in seconds, which is negative
-    /// for a time in the future.
+    /// The signature is right, but has this age in seconds: too old, or negative and from the future.
     Time(i64),
     /// Another body was signed; the text says how it differs.
     Body(String),
     /// The Secret's value is wrong; the text says how.
     Secret(&'static str),
-    /// The sender signed another URL than expected. The text is the part before the path that the sender used, such
-    /// as `https://example.com`.
+    /// The sender signed another URL, with this part before the path.
     Url(String),
 }
 
@@ -60,25 +56,24 @@ const MISTAKES: [Mistake; 4] = [
 ];
 
 impl Diagnosis<'_> {
-    /// Returns the body that the sender signed, if the tool that captured the request has changed it, for example
-    /// its white space. The text before it describes the change. `None`: the captured body fits the signature, or
-    /// no usual change explains why it doesn't.
+    /// Returns how the capturing tool has changed the body, and the body that was signed. `None`: the captured body
+    /// fits the signature, or no usual change explains why it doesn't.
     pub(super) fn signed_body(&self, request: &Request<'_>) -> Option<(String, Vec<u8>)> {
         let request = self.at_signing_time(request);
-        let fits = |body: &[u8]| {
-            verify_any_body(self.verifiers, &Request { body, ..request }, &[]).is_ok()
-        };
-        if fits(request.body) {
+        if self.accepts_body(&request, request.body) {
             return None;
         }
-        body_changes::explain(request.body, fits)
+        body_changes::find_signed_body(request.body, |body| self.accepts_body(&request, body))
+    }
+
+    fn accepts_body(&self, request: &Request<'_>, body: &[u8]) -> bool {
+        verify_any_body(self.verifiers, &Request { body, ..*request }, &[]).is_ok()
     }
 
     /// Returns the request as if it were verified at the time at which its signature was fresh.
     fn at_signing_time<'a>(&self, request: &Request<'a>) -> Request<'a> {
-        let age = verify_any_body(self.verifiers, request, &[])
-            .err()
-            .and_then(|refused| refused.age);
+        let refusal = verify_any_body(self.verifiers, request, &[]).err();
+        let age = refusal.and_then(|refusal| refusal.age);
         Request {
             now: request.now.saturating_sub(age.unwrap_or(0)),
             ..*request
@@ -86,7 +81,7 @@ impl Diagnosis<'_> {
     }
 
     /// Returns the first usual mistake whose correction makes the signature fit.
-    pub(super) fn find(&self, request: &Request<'_>) -> Option<Cause> {
+    pub(super) fn find_cause(&self, request: &Request<'_>) -> Option<Cause> {
         let fresh = self.at_signing_time(request);
         let Err(refused) = verify_any_body(self.verifiers, &fresh, &[]) else {
             return Some(Cause::Time(request.now.saturating_sub(fresh.now)));
@@ -100,20 +95,19 @@ impl Diagnosis<'_> {
     }
 
     fn changed_body(&self, request: &Request<'_>) -> Option<Cause> {
-        let covers = |verifier: &Verifier| !verifier.about().blind.contains(&Bad::Tampered);
-        if !self.verifiers.iter().any(covers) {
+        let signs_body = |verifier: &Verifier| !verifier.about().blind.contains(&Bad::Tampered);
+        if !self.verifiers.iter().any(signs_body) {
             return None;
         }
-        let fits = |body: &[u8]| {
-            verify_any_body(self.verifiers, &Request { body, ..*request }, &[]).is_ok()
-        };
-        body_changes::explain(request.body, fits).map(|(how, _)| Cause::Body(how))
+        let fits = |body: &[u8]| self.accepts_body(request, body);
+        body_changes::find_signed_body(request.body, fits).map(|(change, _)| Cause::Body(change))
     }
 
+    /// Returns the usual mistake in the Secret's value whose correction makes the signature fit.
     fn mistyped_secret(&self, request: &Request<'_>) -> Option<Cause> {
-        let explains = |(_, mistake): &&Mistake| {
+        let explains = |(_, correct): &&Mistake| {
             let values = |keys: &AuthKeys| -> Vec<SecretBytes> {
-                let corrected = |value: &SecretBytes| mistake(value.expose_secret()).map(secret);
+                let corrected = |value: &SecretBytes| correct(value.expose_secret()).map(secret);
                 match keys {
                     AuthKeys::Object(values) => values.values().filter_map(corrected).collect(),
                     AuthKeys::Values(values) => values.iter().filter_map(corrected).collect(),
@@ -122,32 +116,39 @@ impl Diagnosis<'_> {
             };
             let mut entries = self.entries.iter();
             entries.any(|(auth, keys)| {
-                fits(self.place, auth, &AuthKeys::Values(values(keys)), request)
+                entry_accepts(self.info, auth, &AuthKeys::Values(values(keys)), request)
             })
         };
-        let found = MISTAKES.iter().find(explains);
-        found.map(|(what, _)| Cause::Secret(what))
+        let mistake = MISTAKES.iter().find(explains);
+        mistake.map(|(description, _)| Cause::Secret(description))
     }
 
+    /// Returns the URL with which the signature fits, of those that the request suggests.
     fn other_signed_url(&self, request: &Request<'_>) -> Option<Cause> {
         let host = request.headers.get(http::header::HOST);
         let host = host.and_then(|host| host.to_str().ok());
         let hosts = host
             .into_iter()
             .flat_map(|host| ["https", "http"].map(|scheme| format!("{scheme}://{host}")));
-        let mut bases = self.base.clone().into_iter().chain(hosts);
+        let mut bases = self.base_url.clone().into_iter().chain(hosts);
         let is_signed = |base: &String| {
-            let place = EndpointInfo {
+            let info = EndpointInfo {
                 public_url: base,
-                ..self.place
+                ..self.info
             };
             let mut entries = self.entries.iter();
-            entries.any(|(auth, keys)| fits(place, auth, keys, request))
+            entries.any(|(auth, keys)| entry_accepts(info, auth, keys, request))
         };
         bases.find(is_signed).map(Cause::Url)
     }
 }
 
-fn fits(place: EndpointInfo<'_>, auth: &Auth, keys: &AuthKeys, request: &Request<'_>) -> bool {
-    verifier(place, auth, keys).is_ok_and(|made| verify_any_body(&[made], request, &[]).is_ok())
+fn entry_accepts(
+    info: EndpointInfo<'_>,
+    auth: &Auth,
+    keys: &AuthKeys,
+    request: &Request<'_>,
+) -> bool {
+    build_verifier(info, auth, keys)
+        .is_ok_and(|verifier| verify_any_body(&[verifier], request, &[]).is_ok())
 }

@@ -31,8 +31,7 @@ pub(super) struct Check {
     /// Reason why the request is refused, as the log, the metrics and the Ingestor's status name it.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<&'static str>,
-    /// Status code with which a gateway would refuse the request because of this check. `None`: the request passes
-    /// it.
+    /// Status code with which a gateway would refuse the request because of this check.
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<u16>,
     /// Description of what the check found right or wrong.
@@ -64,16 +63,16 @@ impl Report {
 impl Check {
     fn new(check: &'static str, verdict: Result<String, (Kind, &'static str, String)>) -> Self {
         let ok = verdict.is_ok();
-        let (wrong, text) = match verdict {
+        let (refusal, text) = match verdict {
             Ok(text) => (None, text),
             Err((kind, reason, text)) => (Some((kind, reason)), text),
         };
-        let advice = wrong.and_then(|(_, reason)| advice(reason));
+        let advice = refusal.and_then(|(_, reason)| general_advice(reason));
         Self {
             check,
             ok,
-            reason: wrong.map(|(_, reason)| reason),
-            status: wrong.map(|(kind, _)| kind.status().as_u16()),
+            reason: refusal.map(|(_, reason)| reason),
+            status: refusal.map(|(kind, _)| kind.status().as_u16()),
             text,
             advice: advice.map(str::to_owned),
         }
@@ -99,8 +98,7 @@ impl Check {
         Self::new("keys", Err((kind, kind.label(), why)))
     }
 
-    /// Adds advice on what would make the request's signature fit. `is_dated` tells whether the time of the request
-    /// is known.
+    /// Adds advice on what would make the signature fit. `is_dated`: the time of the request is known.
     pub(super) fn add_advice(&mut self, cause: Option<Cause>, is_dated: bool) {
         let advice = match cause {
             None => return,
@@ -128,7 +126,7 @@ impl Check {
 }
 
 /// Returns general advice for the reason why a request is refused, if no closer cause is known.
-fn advice(reason: &str) -> Option<&'static str> {
+fn general_advice(reason: &str) -> Option<&'static str> {
     Some(match reason {
         "missing_signature" => {
             "give the sender the endpoint's secret; if it signs in another way, name that scheme in `auth`"

@@ -2,40 +2,39 @@
 
 use serde_json::Value;
 
+use crate::fleet::FleetClient;
 use command::cluster::{list, text_at};
 use ops::kube::accounts::CoreAccount;
 
 /// Service accounts as which cores act for a namespace.
 const ACCOUNTS: [&str; 2] = ["zen-source", "zen-remediator"];
 
-/// Returns what to do about each binding that gives a namespace's account rights elsewhere, and nothing if bindings may
-/// not be listed. `home` is the namespace of the cores.
-pub(super) async fn cross_namespace_notes(client: &kube::Client, home: &str) -> Vec<String> {
+/// Returns advice on each binding that gives a namespace's account rights elsewhere; none if bindings may not be
+/// listed.
+pub(super) async fn cross_namespace_notes(fleet: &FleetClient) -> Vec<String> {
     let mut notes = Vec::new();
     for plural in ["clusterrolebindings", "rolebindings"] {
         let path = format!("/apis/rbac.authorization.k8s.io/v1/{plural}");
-        let found = list(client, plural, &path, |binding| {
-            Some(binding_notes(binding, home))
-        })
-        .await;
-        notes.extend(found.unwrap_or_default().into_iter().flatten());
+        let parse = |binding: &Value| Some(binding_notes(binding, fleet.namespace()));
+        let listed = list(&fleet.client, plural, &path, parse).await;
+        notes.extend(listed.unwrap_or_default().concat());
     }
     notes
 }
 
-fn binding_notes(binding: &Value, home: &str) -> Vec<String> {
-    let within = text_at(binding, "/metadata/namespace");
+fn binding_notes(binding: &Value, fleet_namespace: &str) -> Vec<String> {
+    let binding_namespace = text_at(binding, "/metadata/namespace");
     let subjects = binding.pointer("/subjects").and_then(Value::as_array);
     let subjects = subjects.into_iter().flatten().filter_map(|subject| {
         let (account, namespace) = (text_at(subject, "/name"), text_at(subject, "/namespace"));
-        let is_ours = text_at(subject, "/kind") == "ServiceAccount"
+        let is_cross_namespace = text_at(subject, "/kind") == "ServiceAccount"
             && ACCOUNTS.contains(&account)
-            && namespace != within;
-        let kind = if within.is_empty() { "ClusterRoleBinding" } else { "RoleBinding" };
+            && namespace != binding_namespace;
+        let kind = if binding_namespace.is_empty() { "ClusterRoleBinding" } else { "RoleBinding" };
         let name = text_at(binding, "/metadata/name");
-        let right = CoreAccount::elsewhere(account, namespace);
-        is_ours.then(|| format!(
-            "{kind} {name} gives {account} of namespace {namespace} rights outside of it, which everybody with the role `edit` there has, too: give them to {right} of namespace {home}"
+        let proper_account = CoreAccount::elsewhere(account, namespace);
+        is_cross_namespace.then(|| format!(
+            "{kind} {name} gives {account} of namespace {namespace} rights outside of it, which everybody with the role `edit` there has, too: give them to {proper_account} of namespace {fleet_namespace}"
         ))
     });
     subjects.collect()
@@ -59,13 +58,7 @@ mod tests {
         let everywhere = notes(None, "zen-remediator", "shop");
         assert!(everywhere[0].contains("give them to zen-remediator.shop of namespace zen-system"));
         assert_eq!(notes(Some("other"), "zen-source", "shop").len(), 1);
-        assert_eq!(
-            notes(Some("shop"), "zen-source", "shop"),
-            Vec::<String>::new()
-        );
-        assert_eq!(
-            notes(None, "zen-source.shop", "zen-system"),
-            Vec::<String>::new()
-        );
+        assert!(notes(Some("shop"), "zen-source", "shop").is_empty());
+        assert!(notes(None, "zen-source.shop", "zen-system").is_empty());
     }
 }

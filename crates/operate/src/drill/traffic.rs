@@ -1,5 +1,4 @@
-//! Sends a drill's events at a steady rate, and watches which Observations come of them, while the caller disturbs
-//! the fleet.
+//! Sends a drill's events at a steady rate, and watches which Observations come of them.
 
 use std::{
     collections::BTreeMap,
@@ -20,7 +19,10 @@ use kube::{
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::{fixture, ledger::Ledger};
+use super::{
+    fixture::{self, Fixture},
+    ledger::Ledger,
+};
 use crate::{
     http::{Client as Http, Error as NoAnswer},
     send::deliver::{self, Template},
@@ -36,8 +38,7 @@ use ops::kube::{client, waits::Waits};
 /// How long the drill waits for the answer to an event, as GitHub does.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the gateways may take, after the first of them, to accept events for the Ingestor that a drill creates for
-/// its test events.
+/// How long the gateways may take, after the first of them, to accept events for the drill's Ingestor.
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Length of the time without any refused event that must pass before the drill's measurement begins.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
@@ -45,69 +46,65 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
-    #[error("send an event to {url}: --url names another address, --ca a certificate to trust")]
-    Unreachable {
-        url: String,
-        #[source]
-        source: Box<NoAnswer>,
-    },
+    #[error("send an event to {0}: --url names another address, --ca a certificate to trust")]
+    Unreachable(String, #[source] Box<NoAnswer>),
     #[error(
         "{url} doesn't accept events: {why}. Is it the address of this fleet's gateways (--url)?"
     )]
     Refused { url: String, why: String },
     #[error(
-        "senders are refused before anything was done: in {WARM_UP_TIMEOUT:?} there were no {QUIET_PERIOD:?} in which every event was accepted; the last answer was {why}"
+        "senders are refused before anything was done: in {WARM_UP_TIMEOUT:?} there were no {QUIET_PERIOD:?} in which every event was accepted; the last answer was {0}"
     )]
-    NeverQuiet { why: String },
+    NeverQuiet(String),
     #[error(
-        "events are accepted, and no Observation was seen within {WARM_UP_TIMEOUT:?}{}", .why.as_ref().map(|why| format!(": {why}")).unwrap_or_default()
+        "events are accepted, and no Observation was seen within {WARM_UP_TIMEOUT:?}{}", .0.as_ref().map(|why| format!(": {why}")).unwrap_or_default()
     )]
-    NoObservation { why: Option<String> },
+    NoObservation(Option<String>),
 }
 
 /// Sends the test events of a drill and watches for their Observations. Both end when this is dropped.
 pub(super) struct Traffic {
     shared: Arc<Shared>,
     tasks: Tasks,
-    sending: CancellationToken,
+    stop_sending: CancellationToken,
 }
 
 struct Shared {
     http: Http,
     template: Template,
     /// Prefix of the ids of the drill's events.
-    run: String,
-    begun: Instant,
+    run_id: String,
+    started_at: Instant,
     ledger: Mutex<Ledger>,
-    /// For each cluster, by its index: the number of the newest event of the drill that has become an Observation
-    /// there.
-    newest: Mutex<BTreeMap<usize, usize>>,
+    /// Number of the newest event that has become an Observation, by the index of the cluster.
+    newest_observed: Mutex<BTreeMap<usize, usize>>,
     /// Reason why the watch for Observations last broke off. `None`: it never did.
     watch_error: Mutex<Option<String>>,
 }
 
 impl Shared {
     fn now(&self) -> Duration {
-        SystemClock.instant().saturating_duration_since(self.begun)
+        SystemClock
+            .instant()
+            .saturating_duration_since(self.started_at)
     }
 
-    /// Sends one event of the drill and records the outcome. Returns the status and text of the answer, or why
-    /// there was none.
+    /// Sends one event and records the outcome. Returns the status and text of the answer, or why there was none.
     async fn send(&self) -> Result<(StatusCode, String), Option<NoAnswer>> {
-        let number = self.ledger.lock().send(self.now());
-        let id = format!("{}-{number}", self.run);
+        let number = self.ledger.lock().record_request(self.now());
+        let id = format!("{}-{number}", self.run_id);
         let seconds = SystemClock.now().0.div_euclid(1_000);
         let Ok(request) = self.template.request(&id, seconds) else {
             // A header can't be made of what is made here.
             return Err(None);
         };
         let answer = tokio::time::timeout(ANSWER_TIMEOUT, self.http.send(request)).await;
-        let (outcome, refused) = match answer {
+        let (outcome, refusal) = match answer {
             Ok(Ok(answer)) => {
                 let status = answer.status();
-                let refused = (!status.is_success()).then(|| deliver::status_text(status));
+                let refusal = (!status.is_success()).then(|| deliver::status_text(status));
                 let text = String::from_utf8_lossy(answer.body()).into_owned();
-                (Ok((status, text)), refused)
+                (Ok((status, text)), refusal)
             }
             Ok(Err(error)) => {
                 let why = error_kind(&error).to_owned();
@@ -118,30 +115,30 @@ impl Shared {
                 Some(format!("no answer within {ANSWER_TIMEOUT:?}")),
             ),
         };
-        self.ledger.lock().answer(number, self.now(), refused);
+        self.ledger
+            .lock()
+            .record_answer(number, self.now(), refusal);
         outcome
     }
 
     /// Returns the number of an event by its id, if it is one of this drill. `None`: it is another event.
     fn event_number(&self, event_id: &str) -> Option<usize> {
         let (_, id) = event_id.rsplit_once('/')?;
-        let number = id.strip_prefix(self.run.as_str())?.strip_prefix('-')?;
+        let number = id.strip_prefix(self.run_id.as_str())?.strip_prefix('-')?;
         number.parse().ok()
     }
 
     fn record_observation(&self, event_id: &str, uid: &str) {
         if let Some(number) = self.event_number(event_id) {
-            self.ledger
-                .lock()
-                .record_observation(number, uid, self.now());
+            let mut ledger = self.ledger.lock();
+            ledger.record_observation(number, uid, self.now());
         }
     }
 
-    /// Records that one of the drill's events has become an Observation. `cluster` is the index of the Observation's
-    /// cluster: a drill that drains a region watches two, since another region takes over.
+    /// Records in which cluster an event has become an Observation: a drill of a region watches two.
     fn record_arrival(&self, cluster: usize, event_id: &str) {
         if let Some(number) = self.event_number(event_id) {
-            let mut newest = self.newest.lock();
+            let mut newest = self.newest_observed.lock();
             let newest = newest.entry(cluster).or_default();
             *newest = number.max(*newest);
         }
@@ -182,8 +179,7 @@ impl Shared {
     }
 }
 
-/// Returns the kind of error for which an event got no answer, in the same words each time, so that errors can be
-/// counted.
+/// Describes why an event got no answer, in the same words each time, so that errors can be counted.
 fn error_kind(error: &NoAnswer) -> &'static str {
     match error {
         NoAnswer::Request { source, .. } if source.is_connect() => "no connection",
@@ -194,22 +190,20 @@ fn error_kind(error: &NoAnswer) -> &'static str {
 }
 
 impl Traffic {
-    /// Creates the sender of the test events by which a drill measures how a disturbance of the fleet affects
-    /// senders. It sends nothing yet; the events' ids will begin with `run`.
-    pub(super) fn new(http: Http, template: Template, run: &str) -> Self {
-        let tasks = Tasks::new();
+    /// Creates the sender, which sends nothing yet. The events' ids will begin with `run_id`.
+    pub(super) fn new(http: Http, template: Template, run_id: &str) -> Self {
         Self {
-            sending: CancellationToken::new(),
+            stop_sending: CancellationToken::new(),
             shared: Arc::new(Shared {
                 http,
                 template,
-                run: run.to_owned(),
-                begun: SystemClock.instant(),
+                run_id: run_id.to_owned(),
+                started_at: SystemClock.instant(),
                 ledger: Mutex::default(),
-                newest: Mutex::default(),
+                newest_observed: Mutex::default(),
                 watch_error: Mutex::default(),
             }),
-            tasks,
+            tasks: Tasks::new(),
         }
     }
 
@@ -218,15 +212,17 @@ impl Traffic {
         self.shared.now()
     }
 
+    pub(super) fn url(&self) -> String {
+        self.shared.template.uri.to_string()
+    }
+
     /// Returns a copy of the record of all events that the drill has sent so far.
     pub(super) fn ledger(&self) -> Ledger {
         self.shared.ledger.lock().clone()
     }
 
-    /// Sends one event of the drill after the other until one is accepted, so that a wrong address is reported at
-    /// once.
+    /// Sends one event after the other until one is accepted, so that a wrong address is reported at once.
     async fn send_until_accepted(&self) -> Result<(), Error> {
-        let url = || self.shared.template.uri.to_string();
         loop {
             let why = match self.shared.send().await {
                 Ok((status, _)) if status.is_success() => return Ok(()),
@@ -241,47 +237,38 @@ impl Traffic {
                     format!("{} {}", deliver::status_text(status), printable(&text))
                 }
                 Err(None) => format!("no answer within {ANSWER_TIMEOUT:?}"),
-                Err(Some(source)) => {
-                    return Err(Error::Unreachable {
-                        url: url(),
-                        source: Box::new(source),
-                    });
-                }
+                Err(Some(source)) => return Err(Error::Unreachable(self.url(), source.into())),
             };
-            return Err(Error::Refused { url: url(), why });
+            return Err(Error::Refused {
+                url: self.url(),
+                why,
+            });
         }
     }
 
-    /// Starts to send the drill's test events to the fleet, and to watch `clusters` for their Observations. Returns
-    /// when the fleet accepts every event, and Observations appear.
-    pub(super) async fn begin(
-        &self,
-        clusters: &[Client],
-        namespace: &str,
-        per_second: u32,
-    ) -> Result<(), Error> {
-        for (cluster, client) in clusters.iter().enumerate() {
+    /// Starts to send events, and to watch the clusters of `fixtures` for their Observations. Returns when the fleet
+    /// accepts every event, and Observations appear.
+    pub(super) async fn warm_up(&self, fixtures: &[Fixture], per_second: u32) -> Result<(), Error> {
+        for (cluster, fixture) in fixtures.iter().enumerate() {
             let (shared, stop) = (Arc::clone(&self.shared), self.tasks.token());
-            let watching = shared.watch(cluster, client.clone(), namespace.to_owned());
+            let watching = shared.watch(cluster, fixture.client.clone(), fixture.namespace.clone());
             self.tasks.spawn("observations", async move {
                 stop.run_until_cancelled(watching).await;
             });
         }
         self.send_until_accepted().await?;
-        let (shared, stop) = (Arc::clone(&self.shared), self.sending.clone());
+        let (shared, stop) = (Arc::clone(&self.shared), self.stop_sending.clone());
         let pacing = shared.send_at_rate(per_second, self.tasks.clone());
         self.tasks.spawn("senders", async move {
             stop.run_until_cancelled(pacing).await;
         });
-        let until = self.now() + WARM_UP_TIMEOUT;
-        while self.now() < until {
+        let deadline = self.now() + WARM_UP_TIMEOUT;
+        while self.now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
             let ledger = self.shared.ledger.lock();
-            let seen = ledger
-                .events()
-                .iter()
-                .any(|event| !event.observations.is_empty());
-            if seen && ledger.time_since_refusal(self.now()) >= QUIET_PERIOD {
+            let mut events = ledger.events().iter();
+            let has_observation = events.any(|event| !event.observations.is_empty());
+            if has_observation && ledger.time_since_refusal(self.now()) >= QUIET_PERIOD {
                 return Ok(());
             }
         }
@@ -290,56 +277,53 @@ impl Traffic {
 
     fn warm_up_error(&self) -> Error {
         let ledger = self.shared.ledger.lock();
-        let mut last = ledger.events().iter().rev();
-        match last.find_map(|event| event.refused()) {
+        let mut newest_first = ledger.events().iter().rev();
+        match newest_first.find_map(|event| event.refusal()) {
             Some(why) if ledger.time_since_refusal(self.now()) < QUIET_PERIOD => {
-                Error::NeverQuiet {
-                    why: why.to_owned(),
-                }
+                Error::NeverQuiet(why.to_owned())
             }
-            Some(_) | None => {
-                let why = self.shared.watch_error.lock().clone();
-                Error::NoObservation { why }
-            }
+            Some(_) | None => Error::NoObservation(self.shared.watch_error.lock().clone()),
         }
     }
 
-    /// Returns whether a test event that was sent after `since`, a time since the drill's start, has become an
-    /// Observation in a cluster. `cluster` is the cluster's index in the list that [`Traffic::begin`] got.
+    /// Returns whether an event that was sent after `since` has become an Observation in the cluster with this index.
     pub(super) fn has_arrived(&self, cluster: usize, since: Duration) -> bool {
-        let newest = self.shared.newest.lock();
+        let newest = self.shared.newest_observed.lock();
         let number = newest.get(&cluster).copied();
         let ledger = self.shared.ledger.lock();
         let event = number.and_then(|number| ledger.events().get(number));
-        event.is_some_and(|event| event.sent >= since)
+        event.is_some_and(|event| event.sent_at >= since)
     }
 
-    /// Stops sending the drill's events, and waits until every accepted one has its Observation, at most `within`.
-    pub(super) async fn finish(&self, within: Duration) {
-        self.sending.cancel();
-        let until = self.now() + ANSWER_TIMEOUT + within;
-        while self.now() < until {
+    /// Stops sending, waits at most `max_wait` until every accepted event has its Observation, and records them all.
+    pub(super) async fn finish(
+        &self,
+        fixtures: &[Fixture],
+        max_wait: Duration,
+    ) -> Result<(), Failure> {
+        self.stop_sending.cancel();
+        let deadline = self.now() + ANSWER_TIMEOUT + max_wait;
+        while self.now() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
             let ledger = self.shared.ledger.lock();
-            let answered = ledger.events().iter().all(|event| event.answer.is_some());
-            if answered && ledger.waiting() == 0 {
-                return;
+            let mut events = ledger.events().iter();
+            if events.all(|event| event.answer.is_some() && !event.lacks_observation()) {
+                break;
             }
         }
-    }
-
-    /// Records the Observations of the drill's events. `all` is the complete list, with the UID of each Observation and
-    /// the id of its event, since the watch may have missed some.
-    pub(super) fn record_listed(&self, all: &[(String, String)]) {
-        for (uid, event_id) in all {
-            self.shared.record_observation(event_id, uid);
+        // The watch may have missed some.
+        for fixture in fixtures {
+            for (uid, event_id) in fixture.list_observations().await? {
+                self.shared.record_observation(&event_id, &uid);
+            }
         }
+        Ok(())
     }
 }
 
 impl Drop for Traffic {
     fn drop(&mut self) {
-        self.sending.cancel();
+        self.stop_sending.cancel();
         self.tasks.token().cancel();
     }
 }
