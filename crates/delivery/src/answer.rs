@@ -4,11 +4,11 @@ use std::time::Duration;
 
 /// Longest time for which a receiver, such as Slack or PagerDuty, may postpone the next message. Overloaded ones
 /// ask for minutes.
-const LONGEST: Duration = Duration::from_hours(1);
+const MAX_RETRY_AFTER: Duration = Duration::from_hours(1);
 
 /// Time until the next message to a receiver that answers 410, Gone. It asks for no more of them, but somebody may
 /// correct the Destination's Secret.
-const GONE: Duration = Duration::from_mins(10);
+const GONE_DELAY: Duration = Duration::from_mins(10);
 
 /// Result of sending a message to a receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,27 +32,27 @@ pub const fn verdict(status: u16) -> Verdict {
     }
 }
 
-/// Returns for how long a receiver's answer postpones the next message, if it does. `asked` is its `Retry-After`.
+/// Returns for how long a receiver's answer postpones the next message, if it does. `retry_after` is its `Retry-After`.
 #[must_use]
-pub fn postponed(status: u16, asked: Option<Duration>) -> Option<Duration> {
+pub fn postponed(status: u16, retry_after: Option<Duration>) -> Option<Duration> {
     if status == 410 {
-        asked.max(Some(GONE))
+        retry_after.max(Some(GONE_DELAY))
     } else {
-        asked
+        retry_after
     }
 }
 
 /// Returns how long to wait before the next message to a receiver after `failures` failures in a row: up to a
-/// minute, or as long as the receiver `asked` for, at most an hour.
+/// minute, or as long as the receiver `retry_after` for, at most an hour.
 #[must_use]
-pub fn wait(failures: u32, asked: Option<Duration>) -> Duration {
-    let own = match failures {
+pub fn wait(failures: u32, retry_after: Option<Duration>) -> Duration {
+    let backoff = match failures {
         0 | 1 => Duration::from_secs(1),
         2 => Duration::from_secs(5),
         3 => Duration::from_secs(30),
         _ => Duration::from_mins(1),
     };
-    own.max(asked.unwrap_or_default().min(LONGEST))
+    backoff.max(retry_after.unwrap_or_default().min(MAX_RETRY_AFTER))
 }
 
 #[cfg(test)]
@@ -61,13 +61,17 @@ mod tests {
 
     #[test]
     fn retry_after_is_honoured_and_capped() {
-        let seconds = |failures, asked: u64| {
-            wait(failures, (asked > 0).then(|| Duration::from_secs(asked))).as_secs()
+        let seconds = |failures, retry_after: u64| {
+            wait(
+                failures,
+                (retry_after > 0).then(|| Duration::from_secs(retry_after)),
+            )
+            .as_secs()
         };
         assert_eq!([1, 2, 3, 4, 99].map(|n| seconds(n, 0)), [1, 5, 30, 60, 60]);
         assert_eq!((seconds(1, 20), seconds(3, 20)), (20, 30));
         assert_eq!(seconds(1, u64::MAX), 3_600);
-        assert_eq!(postponed(410, None), Some(GONE));
+        assert_eq!(postponed(410, None), Some(GONE_DELAY));
         assert_eq!(postponed(503, None), None);
     }
 }

@@ -2,11 +2,11 @@
 
 use api::observation::Severity;
 
-use crate::{Item, outbox::MESSAGE};
+use crate::{Item, outbox::MAX_MESSAGE_BYTES};
 
 /// Maximum number of Observations that a chat message shows: as many as fit on a screen. The others are only
 /// counted.
-const SHOWN: u64 = 10;
+const MAX_SHOWN: u64 = 10;
 
 /// Number of Observations of each severity, the most severe first.
 pub type Counts = [u64; 5];
@@ -41,12 +41,12 @@ impl Digest {
     /// says how much has begun.
     pub(crate) fn add(&mut self, item: Item) {
         self.shown.push(item);
-        let is_long = self.len() > SHOWN;
+        let is_long = self.len() > MAX_SHOWN;
         self.shown
             .sort_by_key(|item| (is_long && item.is_end(), item.spec.severity));
-        let most = usize::try_from(SHOWN).unwrap_or(usize::MAX);
-        while self.shown.len() > most || self.bytes() > MESSAGE {
-            if !self.show_less() {
+        let max_shown = usize::try_from(MAX_SHOWN).unwrap_or(usize::MAX);
+        while self.shown.len() > max_shown || self.bytes() > MAX_MESSAGE_BYTES {
+            if !self.omit_last() {
                 break;
             }
         }
@@ -54,7 +54,7 @@ impl Digest {
 
     /// Removes the last Observation from those that the message shows, and only counts it. Returns false if it is
     /// the only one, which stays.
-    pub(crate) fn show_less(&mut self) -> bool {
+    pub(crate) fn omit_last(&mut self) -> bool {
         if self.shown.len() < 2 {
             return false;
         }

@@ -17,10 +17,10 @@ use serde_json::{Value, json, value::RawValue};
 use crate::{Counts, Digest, Item};
 
 /// Maximum length of an Observation's title, in bytes.
-const TITLE: usize = 200;
+const MAX_TITLE: usize = 200;
 
 /// Names of the `details` that are the text of an Observation's title: the first one that it has.
-const TEXTS: [&str; 3] = ["summary", "title", "message"];
+const TITLE_DETAILS: [&str; 3] = ["summary", "title", "message"];
 
 /// Maximum size of all `details` in a chat message, in bytes, and their maximum number. The message's Observations
 /// get equal parts.
@@ -30,14 +30,14 @@ const DETAILS: (usize, usize) = (2_000, 40);
 const LINKS: (usize, usize) = (5, 3_000);
 
 /// Maximum length of a link's URL, in bytes, and of the text before its host.
-const URL: usize = 2_048;
-const LINK_NAME: usize = 60;
+const MAX_URL: usize = 2_048;
+const MAX_LINK_NAME: usize = 60;
 
 /// Size that a message for Slack may have, in bytes: it refuses blocks with some 13,200 characters.
-const SLACK: usize = 12_000;
+const MAX_SLACK_BYTES: usize = 12_000;
 
 /// Size that a message for Teams may have, in bytes. Teams confirms larger ones, and then loses some from 24 KB on.
-const TEAMS: usize = 20 * 1_024;
+const MAX_TEAMS_BYTES: usize = 20 * 1_024;
 
 /// Invisible character that keeps the characters around it from being markup, and from being wrapped.
 const JOINER: char = '\u{2060}';
@@ -91,44 +91,44 @@ impl Entry {
         let observation = item.observation().ok().filter(|_| !style.is_plain);
         let spec = observation.map(|observation| observation.spec);
         let title = title(item, spec.as_ref());
-        let (mut bytes, mut lines) = (DETAILS.0 / count.max(1), DETAILS.1 / count.max(1));
-        let longest = bytes / 2;
+        let (mut bytes_left, mut lines_left) = (DETAILS.0 / count.max(1), DETAILS.1 / count.max(1));
+        let max_line = bytes_left / 2;
         let mut entry = Self {
             links: spec.as_ref().map(links).unwrap_or_default(),
             lines: Vec::new(),
             title,
         };
-        let mut is_whole = true;
+        let mut is_complete = true;
         for (name, value) in spec.iter().flat_map(|spec| &spec.details) {
             let text = value.as_str().map_or_else(|| value.to_string(), one_line);
-            let is_title = TEXTS.contains(&name.as_str()) && entry.title.contains(&text);
+            let is_title = TITLE_DETAILS.contains(&name.as_str()) && entry.title.contains(&text);
             if is_title || entry.links.iter().any(|link| value == link.url.as_str()) {
                 continue;
             }
-            let line = truncate(&format!("{}: {text}", one_line(name)), longest);
-            if line.len() <= bytes && lines > 0 {
-                (bytes, lines) = (bytes - line.len(), lines - 1);
+            let line = truncate(&format!("{}: {text}", one_line(name)), max_line);
+            if line.len() <= bytes_left && lines_left > 0 {
+                (bytes_left, lines_left) = (bytes_left - line.len(), lines_left - 1);
                 entry.lines.push(line);
             } else {
-                is_whole = false;
+                is_complete = false;
             }
         }
-        if !is_whole {
+        if !is_complete {
             entry.lines.push("…".to_owned());
         }
-        let at = spec.map(|spec| format!("{} · ", spec.detected_at.0));
+        let time = spec.map(|spec| format!("{} · ", spec.detected_at.0));
         let region = (style.region != ONLY_REGION).then(|| format!("{} · ", style.region));
-        let [at, region] = [at, region].map(Option::unwrap_or_default);
-        entry.lines.push(format!("{at}{region}{}", item.title()));
+        let [time, region] = [time, region].map(Option::unwrap_or_default);
+        entry.lines.push(format!("{time}{region}{}", item.title()));
         entry
     }
 }
 
-/// Creates the message for a chat that takes at most `most` bytes. A larger one shows fewer Observations, and at last
+/// Creates the message for a chat that takes at most `max_bytes` bytes. A larger one shows fewer Observations, and at last
 /// no texts of senders.
 fn shrink_to_fit(
     digest: &Digest,
-    most: usize,
+    max_bytes: usize,
     mut style: Style<'_>,
     message: impl Fn(&[Entry], Option<String>) -> Value,
 ) -> Value {
@@ -137,11 +137,11 @@ fn shrink_to_fit(
         let count = digest.shown.len();
         let entries = digest.shown.iter();
         let entries: Vec<_> = entries.map(|item| Entry::new(item, count, style)).collect();
-        let made = message(&entries, summarize_omitted(&digest.others));
-        if style.is_plain || made.to_string().len() <= most {
-            return made;
+        let json = message(&entries, summarize_omitted(&digest.others));
+        if style.is_plain || json.to_string().len() <= max_bytes {
+            return json;
         }
-        style.is_plain = !digest.show_less();
+        style.is_plain = !digest.omit_last();
     }
 }
 
@@ -149,7 +149,7 @@ fn shrink_to_fit(
 #[must_use]
 pub fn slack(digest: &Digest, style: Style<'_>) -> Value {
     let section = |text: String| json!({ "type": "section", "text": { "type": "plain_text", "text": text, "emoji": false } });
-    shrink_to_fit(digest, SLACK, style, |entries, others| {
+    shrink_to_fit(digest, MAX_SLACK_BYTES, style, |entries, omitted| {
         let (mut texts, mut blocks) = (Vec::new(), Vec::new());
         for entry in entries {
             let lines = [slice::from_ref(&entry.title), &entry.lines].concat();
@@ -166,8 +166,8 @@ pub fn slack(digest: &Digest, style: Style<'_>) -> Value {
                 blocks.push(json!({ "type": "context", "elements": links.collect::<Value>() }));
             }
         }
-        texts.extend(others.clone());
-        blocks.extend(others.map(section));
+        texts.extend(omitted.clone());
+        blocks.extend(omitted.map(section));
         json!({ "text": texts.join("\n"), "blocks": blocks })
     })
 }
@@ -177,7 +177,7 @@ pub fn slack(digest: &Digest, style: Style<'_>) -> Value {
 pub fn teams(digest: &Digest, style: Style<'_>) -> Value {
     let block = |run: Value, is_first: bool| json!({ "type": "RichTextBlock", "separator": is_first, "inlines": [run] });
     let run = |text: &str| json!({ "type": "TextRun", "text": text });
-    shrink_to_fit(digest, TEAMS, style, |entries, others| {
+    shrink_to_fit(digest, MAX_TEAMS_BYTES, style, |entries, omitted| {
         let mut blocks = Vec::new();
         for entry in entries {
             blocks.push(block(run(&entry.title), true));
@@ -188,9 +188,9 @@ pub fn teams(digest: &Digest, style: Style<'_>) -> Value {
             }));
             blocks.extend(entry.lines.iter().map(|line| block(run(line), false)));
         }
-        blocks.extend(others.iter().map(|line| block(run(line), true)));
+        blocks.extend(omitted.iter().map(|line| block(run(line), true)));
         let titles = entries.iter().map(|entry| &*entry.title);
-        let titles: Vec<_> = titles.chain(others.as_deref()).collect();
+        let titles: Vec<_> = titles.chain(omitted.as_deref()).collect();
         json!({
             "type": "message",
             "summary": titles.join("\n"),
@@ -252,7 +252,7 @@ fn affected_resource(resource: Option<&Resource>) -> Option<String> {
 #[must_use]
 pub fn title(item: &Item, spec: Option<&ObservationSpec>) -> String {
     let detail = |name: &&str| Some(one_line(spec?.details.get(*name)?.as_str()?));
-    let text = TEXTS
+    let text = TITLE_DETAILS
         .iter()
         .filter_map(detail)
         .find(|text| !text.is_empty());
@@ -265,22 +265,25 @@ pub fn title(item: &Item, spec: Option<&ObservationSpec>) -> String {
     };
     let event_type = &item.spec.event_type;
     // The event type of a beginning or an end mostly says only that.
-    let begin = match (&text, item.spec.ended) {
+    let prefix = match (&text, item.spec.ended) {
         (Some(_), Some(_)) => format!("[{severity}] "),
         (None, _) if resource.is_none() => format!("[{severity}] {event_type}"),
         _ => format!("[{severity}] {event_type}: "),
     };
-    let room = TITLE.saturating_sub(begin.len());
-    let end = match (&text, &resource) {
+    let room = MAX_TITLE.saturating_sub(prefix.len());
+    let suffix = match (&text, &resource) {
         (Some(text), Some(resource)) if !has_word(&truncate(text, room), resource) => {
             format!(" ({resource})")
         }
         _ => String::new(),
     };
-    let end = truncate(&end, TITLE / 3);
+    let suffix = truncate(&suffix, MAX_TITLE / 3);
     let text = text.or(resource).unwrap_or_default();
-    let room = TITLE.saturating_sub(begin.len() + end.len());
-    truncate(&format!("{begin}{}{end}", truncate(&text, room)), TITLE)
+    let room = MAX_TITLE.saturating_sub(prefix.len() + suffix.len());
+    truncate(
+        &format!("{prefix}{}{suffix}", truncate(&text, room)),
+        MAX_TITLE,
+    )
 }
 
 /// Returns whether a text has a name as a whole word: `webhook` doesn't name the resource `web`.
@@ -297,7 +300,9 @@ fn has_word(text: &str, name: &str) -> bool {
 fn links(spec: &ObservationSpec) -> Vec<Link> {
     let link = |(name, value): (&String, &Value)| {
         let is_link = name == "runbook" || name == "url" || name.ends_with("URL");
-        let url = value.as_str().filter(|url| is_link && url.len() <= URL)?;
+        let url = value
+            .as_str()
+            .filter(|url| is_link && url.len() <= MAX_URL)?;
         let rest = url
             .strip_prefix("https://")
             .or_else(|| url.strip_prefix("http://"))?;
@@ -306,36 +311,38 @@ fn links(spec: &ObservationSpec) -> Vec<Link> {
         let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"<>|\\".contains(&byte);
         let is_safe = !host.is_empty() && host.bytes().all(is_host) && url.bytes().all(is_plain);
         is_safe.then(|| Link {
-            text: format!("{} ({host})", truncate(&one_line(name), LINK_NAME)),
+            text: format!("{} ({host})", truncate(&one_line(name), MAX_LINK_NAME)),
             url: url.to_owned(),
         })
     };
-    let mut room = LINKS.1;
+    let mut bytes_left = LINKS.1;
     let fits = |link: &Link| {
-        let left = room.checked_sub(link.url.len());
-        room = left.unwrap_or(room);
-        left.is_some()
+        let remaining = bytes_left.checked_sub(link.url.len());
+        bytes_left = remaining.unwrap_or(bytes_left);
+        remaining.is_some()
     };
     let links = spec.details.iter().filter_map(link);
     links.filter(fits).take(LINKS.0).collect()
 }
 
 /// Escapes `&`, `<` and `>` as Slack wants them in a text.
-fn escaped(text: &str) -> String {
+fn escape_for_slack(text: &str) -> String {
     let text = text.replace('&', "&amp;").replace('<', "&lt;");
     text.replace('>', "&gt;")
 }
 
 /// Returns a URL as it can stand in a link of Slack. Some chats make Markdown of it, where a parenthesis would end it.
 fn link_url(url: &str) -> String {
-    escaped(url).replace('(', "%28").replace(')', "%29")
+    escape_for_slack(url)
+        .replace('(', "%28")
+        .replace(')', "%29")
 }
 
 /// Returns a text that neither Slack nor a chat that reads Markdown takes for markup: nothing in it calls people or
 /// leads anywhere.
 fn without_markup(text: &str) -> String {
     let marks = ["@", "](", "][", "]:", "://", "www."];
-    marks.iter().fold(escaped(text), |text, mark| {
+    marks.iter().fold(escape_for_slack(text), |text, mark| {
         let (first, rest) = mark.split_at(1);
         text.replace(mark, &format!("{first}{JOINER}{rest}"))
     })
@@ -359,12 +366,12 @@ fn summarize_omitted(counts: &Counts) -> Option<String> {
     (!counts.is_empty()).then(|| format!("and {}", counts.join(", ")))
 }
 
-/// Cuts a text to `most` bytes. One that was cut ends in `…`.
-fn truncate(text: &str, most: usize) -> String {
-    if text.len() <= most {
+/// Cuts a text to `max_bytes` bytes. One that was cut ends in `…`.
+fn truncate(text: &str, max_bytes: usize) -> String {
+    if text.len() <= max_bytes {
         return text.to_owned();
     }
-    let end = text.floor_char_boundary(most.saturating_sub("…".len()));
+    let end = text.floor_char_boundary(max_bytes.saturating_sub("…".len()));
     format!("{}…", text.get(..end).unwrap_or_default())
 }
 
@@ -450,45 +457,48 @@ mod tests {
 
     #[test]
     fn title_names_event_resource_and_end() {
-        let of = |details: Value, ended: Option<bool>| {
+        let title_of = |details: Value, ended: Option<bool>| {
             let mut item = item(&details);
             item.spec.ended = ended;
             title(&item, Some(&item.observation().unwrap().spec))
         };
         let full = || json!({ "title": "x", "summary": "DiskFull:\nless than 3 % left" });
         for (title, expected) in [
-            (of(json!({}), None), "[high] disk_full: 10.0.0.7:9100"),
-            (of(json!({}), Some(true)), "[ok] disk_full: 10.0.0.7:9100"),
+            (title_of(json!({}), None), "[high] disk_full: 10.0.0.7:9100"),
             (
-                of(full(), None),
+                title_of(json!({}), Some(true)),
+                "[ok] disk_full: 10.0.0.7:9100",
+            ),
+            (
+                title_of(full(), None),
                 "[high] disk_full: DiskFull: less than 3 % left (10.0.0.7:9100)",
             ),
             (
-                of(full(), Some(false)),
+                title_of(full(), Some(false)),
                 "[high] DiskFull: less than 3 % left (10.0.0.7:9100)",
             ),
             (
-                of(full(), Some(true)),
+                title_of(full(), Some(true)),
                 "[ok] DiskFull: less than 3 % left (10.0.0.7:9100)",
             ),
             (
-                of(json!({ "message": "10.0.0.7:9100 is full" }), Some(true)),
+                title_of(json!({ "message": "10.0.0.7:9100 is full" }), Some(true)),
                 "[ok] 10.0.0.7:9100 is full",
             ),
             (
-                of(json!({ "message": "110.0.0.7:9100 is full" }), Some(true)),
+                title_of(json!({ "message": "110.0.0.7:9100 is full" }), Some(true)),
                 "[ok] 110.0.0.7:9100 is full (10.0.0.7:9100)",
             ),
         ] {
             assert_eq!(title, expected);
         }
-        let long = of(json!({ "summary": "\u{e4}".repeat(500) }), None);
+        let long = title_of(json!({ "summary": "\u{e4}".repeat(500) }), None);
         assert!(
-            long.len() <= TITLE && long.ends_with("… (10.0.0.7:9100)"),
+            long.len() <= MAX_TITLE && long.ends_with("… (10.0.0.7:9100)"),
             "{long}"
         );
-        let late = format!("{} 10.0.0.7:9100", "x".repeat(TITLE));
-        let late = of(json!({ "summary": late }), None);
+        let late = format!("{} 10.0.0.7:9100", "x".repeat(MAX_TITLE));
+        let late = title_of(json!({ "summary": late }), None);
         assert!(late.ends_with("… (10.0.0.7:9100)"), "{late}");
     }
 
@@ -560,13 +570,13 @@ mod tests {
         });
         for count in [10, 1] {
             let digest = digest(&details, count);
-            for (message, most) in [
-                (slack(&digest, STYLE), SLACK),
-                (teams(&digest, STYLE), TEAMS),
+            for (message, max_bytes) in [
+                (slack(&digest, STYLE), MAX_SLACK_BYTES),
+                (teams(&digest, STYLE), MAX_TEAMS_BYTES),
             ] {
                 let text = message.to_string();
                 assert!(
-                    text.len() <= most && text.contains("team/one"),
+                    text.len() <= max_bytes && text.contains("team/one"),
                     "{}",
                     text.len()
                 );

@@ -89,8 +89,8 @@ impl Item {
     /// Returns when the Observation was created, in Unix milliseconds.
     #[must_use]
     pub fn made(&self) -> i64 {
-        let made = self.metadata.creation_timestamp;
-        made.map_or(0, Timestamp::as_millisecond)
+        let created = self.metadata.creation_timestamp;
+        created.map_or(0, Timestamp::as_millisecond)
     }
 
     /// Returns through how many Destinations the event has come to this Observation.

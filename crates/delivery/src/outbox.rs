@@ -15,11 +15,11 @@ use crate::{
 };
 
 /// Maximum size of the Observations in one message, in bytes. A gateway takes at most 1 MiB.
-pub(crate) const MESSAGE: usize = 768 * 1_024;
+pub(crate) const MAX_MESSAGE_BYTES: usize = 768 * 1_024;
 
 /// Maximum size of the Observations that a Destination keeps in memory, in bytes: one message that is being sent,
 /// and the next one. The API server keeps the others.
-const QUEUE: usize = 2 * MESSAGE;
+const MAX_QUEUE_BYTES: usize = 2 * MAX_MESSAGE_BYTES;
 
 /// Pause after a batch that wasn't full. A request costs more than its Observations, and a quick receiver would get
 /// each of them alone. It leaves 12 ms of the 50 within which an Observation is to reach its receiver.
@@ -55,11 +55,11 @@ pub struct Rejection {
 }
 
 #[derive(Clone, Debug)]
-enum Step<P> {
-    Send(Box<Item>),
+enum Entry<P> {
+    Item(Box<Item>),
     /// Entry that marks a position in the API server's sequence of changes. All Observations up to that position
     /// are before this entry in the queue, so once these are sent, a restarted core can continue from there.
-    Reached(P),
+    Position(P),
 }
 
 /// A message that is being sent to the Destination's receiver. Once the receiver has accepted it, every Observation
@@ -76,9 +76,9 @@ struct Message<P> {
 #[derive(Clone, Debug)]
 pub struct Outbox<P> {
     batching: Batching,
-    queue: VecDeque<Step<P>>,
+    queue: VecDeque<Entry<P>>,
     /// Size of the Observations in `queue`, in bytes.
-    queued: usize,
+    queued_bytes: usize,
     /// Content of the next chat message.
     digest: Digest,
     in_flight: Option<Message<P>>,
@@ -92,11 +92,11 @@ pub struct Outbox<P> {
     /// Number of Observations in the last message, if it failed. The next one has the same, so that the receiver
     /// recognizes it.
     retry_size: Option<usize>,
-    done: Option<P>,
+    committed: Option<P>,
     /// Earliest time of the next chat message, or of the next batch.
     not_before: Option<Instant>,
     failures: u32,
-    until: Option<Instant>,
+    retry_at: Option<Instant>,
 }
 
 impl<P: Clone> Outbox<P> {
@@ -105,33 +105,33 @@ impl<P: Clone> Outbox<P> {
         Self {
             batching,
             queue: VecDeque::new(),
-            queued: 0,
+            queued_bytes: 0,
             digest: Digest::default(),
             in_flight: None,
             suspect: None,
             left_to_send_singly: 0,
             retry_size: None,
-            done: None,
+            committed: None,
             not_before: None,
             failures: 0,
-            until: None,
+            retry_at: None,
         }
     }
 
     /// Returns the size of all Observations that are kept in memory, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let suspect = self.suspect.as_ref().map(|(flight, _)| flight);
-        let flights = self.in_flight.iter().chain(suspect);
-        let sent: usize = flights.map(|flight| flight.digest.bytes()).sum();
-        self.queued + self.digest.bytes() + sent
+        let suspect = self.suspect.as_ref().map(|(message, _)| message);
+        let messages = self.in_flight.iter().chain(suspect);
+        let sending: usize = messages.map(|message| message.digest.bytes()).sum();
+        self.queued_bytes + self.digest.bytes() + sending
     }
 
-    /// Returns whether to read more Observations from the API server. `free` is how many bytes may still be kept for
+    /// Returns whether to read more Observations from the API server. `free_bytes` is how many bytes may still be kept for
     /// any Destination.
     #[must_use]
-    pub fn has_room(&self, free: usize) -> bool {
-        self.bytes() < free.min(QUEUE)
+    pub fn has_room(&self, free_bytes: usize) -> bool {
+        self.bytes() < free_bytes.min(MAX_QUEUE_BYTES)
     }
 
     /// Adds an Observation to the queue of the Destination.
@@ -139,8 +139,8 @@ impl<P: Clone> Outbox<P> {
         match self.batching {
             Batching::Digest(_) => self.digest.add(item),
             Batching::Each(_) => {
-                self.queued += item.body.len();
-                self.queue.push_back(Step::Send(Box::new(item)));
+                self.queued_bytes += item.body.len();
+                self.queue.push_back(Entry::Item(Box::new(item)));
             }
         }
     }
@@ -148,23 +148,23 @@ impl<P: Clone> Outbox<P> {
     /// Records that the queue now has all Observations up to `position` that this Destination is to get. `position` is a
     /// point in the API server's sequence of changes, from which reading can continue.
     pub fn mark_position(&mut self, position: P) {
-        if matches!(self.queue.back(), Some(Step::Reached(_))) {
+        if matches!(self.queue.back(), Some(Entry::Position(_))) {
             self.queue.pop_back();
         }
-        self.queue.push_back(Step::Reached(position));
+        self.queue.push_back(Entry::Position(position));
         self.commit_if_idle();
     }
 
     /// Returns how far the Destination has got its Observations, if that has changed since the last call. The
     /// result is a point in the API server's sequence of changes, from which a restarted core can continue.
     pub const fn take_progress(&mut self) -> Option<P> {
-        self.done.take()
+        self.committed.take()
     }
 
     /// Returns when to call [`next`](Self::next) again; `None`: only after another call has changed something.
     #[must_use]
     pub fn next_wakeup(&self, now: Instant) -> Option<Instant> {
-        self.until.max(self.not_before).filter(|at| *at > now)
+        self.retry_at.max(self.not_before).filter(|at| *at > now)
     }
 
     /// Returns whether an Observation waits to be sent. Those in the message that is being sent don't count.
@@ -174,7 +174,11 @@ impl<P: Clone> Outbox<P> {
     }
 
     fn is_empty(&self) -> bool {
-        self.digest.is_empty() && !self.queue.iter().any(|step| matches!(step, Step::Send(_)))
+        self.digest.is_empty()
+            && !self
+                .queue
+                .iter()
+                .any(|entry| matches!(entry, Entry::Item(_)))
     }
 
     #[must_use]
@@ -186,8 +190,11 @@ impl<P: Clone> Outbox<P> {
     #[must_use]
     pub fn is_due(&self, now: Instant) -> bool {
         let is_early = |at: Option<Instant>| at.is_some_and(|at| at > now);
-        let rests = is_early(self.until) && (self.suspect.is_none() || self.is_empty());
-        self.has_pending() && self.in_flight.is_none() && !is_early(self.not_before) && !rests
+        let is_backing_off = is_early(self.retry_at) && (self.suspect.is_none() || self.is_empty());
+        self.has_pending()
+            && self.in_flight.is_none()
+            && !is_early(self.not_before)
+            && !is_backing_off
     }
 
     /// Returns the next message and marks it as in flight, if one is due and no other is in flight.
@@ -196,128 +203,134 @@ impl<P: Clone> Outbox<P> {
             return None;
         }
         if self.is_empty()
-            && let Some((flight, _)) = self.suspect.take()
+            && let Some((message, _)) = self.suspect.take()
         {
-            self.put_back(flight);
+            self.put_back(message);
         }
-        let flight = match self.batching {
+        let message = match self.batching {
             Batching::Digest(_) => Message {
                 digest: mem::take(&mut self.digest),
-                reached: self.pop_reached(),
+                reached: self.take_last_position(),
             },
-            Batching::Each(_) if self.left_to_send_singly > 0 => self.take(1),
-            Batching::Each(most) => self.take(self.retry_size.unwrap_or(most)),
+            Batching::Each(_) if self.left_to_send_singly > 0 => self.take_message(1),
+            Batching::Each(max_items) => self.take_message(self.retry_size.unwrap_or(max_items)),
         };
-        let digest = flight.digest.clone();
-        self.in_flight = Some(flight);
+        let digest = message.digest.clone();
+        self.in_flight = Some(message);
         Some(digest)
     }
 
-    /// Processes the result of the message that is being sent. `answer` is the receiver's text, and `asked` how
+    /// Processes the result of the message that is being sent. `answer` is the receiver's text, and `retry_after` how
     /// long it asks to wait. Returns the Observation that is skipped because of this result, if any.
     pub fn on_answer(
         &mut self,
         now: Instant,
         verdict: Verdict,
         answer: &str,
-        asked: Option<Duration>,
+        retry_after: Option<Duration>,
     ) -> Option<Rejection> {
-        let flight = self.in_flight.take()?;
+        let message = self.in_flight.take()?;
         match (verdict, self.batching) {
             (Verdict::Taken, batching) => {
-                (self.failures, self.until, self.retry_size) = (0, None, None);
-                let count = flight.digest.shown.len();
+                (self.failures, self.retry_at, self.retry_size) = (0, None, None);
+                let count = message.digest.shown.len();
                 self.not_before = match batching {
                     Batching::Digest(every) => Some(now + every),
-                    Batching::Each(most) => {
-                        (count < most && self.left_to_send_singly == 0).then(|| now + LINGER)
+                    Batching::Each(max_items) => {
+                        (count < max_items && self.left_to_send_singly == 0).then(|| now + LINGER)
                     }
                 };
                 self.left_to_send_singly = self.left_to_send_singly.saturating_sub(count);
                 let suspect = self.suspect.take();
-                let before = suspect
+                let suspect_position = suspect
                     .as_ref()
-                    .and_then(|(flight, _)| flight.reached.clone());
-                self.done = flight.reached.or(before).or_else(|| self.done.take());
+                    .and_then(|(message, _)| message.reached.clone());
+                self.committed = message
+                    .reached
+                    .or(suspect_position)
+                    .or_else(|| self.committed.take());
                 self.commit_if_idle();
                 let (refused, answer) = suspect?;
                 let title = refused.digest.shown.first()?.title();
                 return Some(Rejection { title, answer });
             }
-            (Verdict::Refused, Batching::Each(_)) if flight.digest.shown.len() > 1 => {
-                self.left_to_send_singly = flight.digest.shown.len();
-                self.put_back(flight);
+            (Verdict::Refused, Batching::Each(_)) if message.digest.shown.len() > 1 => {
+                self.left_to_send_singly = message.digest.shown.len();
+                self.put_back(message);
             }
             (Verdict::Refused, Batching::Each(_)) if self.suspect.is_none() => {
-                self.suspect = Some((flight, answer.to_owned()));
-                self.back_off(now, asked);
+                self.suspect = Some((message, answer.to_owned()));
+                self.back_off(now, retry_after);
             }
             (Verdict::Refused | Verdict::Failed, _) => {
-                self.retry_size = Some(flight.digest.shown.len());
-                self.put_back(flight);
+                self.retry_size = Some(message.digest.shown.len());
+                self.put_back(message);
                 if let Some((suspect, _)) = self.suspect.take() {
                     self.put_back(suspect);
                 }
-                self.back_off(now, asked);
+                self.back_off(now, retry_after);
             }
         }
         None
     }
 
-    fn back_off(&mut self, now: Instant, asked: Option<Duration>) {
+    fn back_off(&mut self, now: Instant, retry_after: Option<Duration>) {
         self.failures = self.failures.saturating_add(1);
-        self.until = Some(now + wait(self.failures, asked));
+        self.retry_at = Some(now + wait(self.failures, retry_after));
     }
 
     /// Takes up to `most` Observations from the queue for the next message. The result also has the point in the
     /// API server's sequence of changes from which a restarted core can continue once the receiver has this
     /// message.
-    fn take(&mut self, most: usize) -> Message<P> {
+    fn take_message(&mut self, max_items: usize) -> Message<P> {
         let mut digest = Digest::default();
-        let (mut bytes, mut reached) = (0, None);
-        while let Some(step) = self.queue.pop_front() {
-            match step {
-                Step::Reached(position) => reached = Some(position),
-                Step::Send(item) => {
+        let (mut bytes, mut last_position) = (0, None);
+        while let Some(entry) = self.queue.pop_front() {
+            match entry {
+                Entry::Position(position) => last_position = Some(position),
+                Entry::Item(item) => {
                     bytes += item.body.len();
-                    let is_full = digest.shown.len() >= most || bytes > MESSAGE;
+                    let is_full = digest.shown.len() >= max_items || bytes > MAX_MESSAGE_BYTES;
                     if is_full && !digest.is_empty() {
-                        self.queue.push_front(Step::Send(item));
+                        self.queue.push_front(Entry::Item(item));
                         break;
                     }
-                    self.queued -= item.body.len();
+                    self.queued_bytes -= item.body.len();
                     digest.shown.push(*item);
                 }
             }
         }
-        Message { digest, reached }
+        Message {
+            digest,
+            reached: last_position,
+        }
     }
 
-    fn put_back(&mut self, flight: Message<P>) {
-        if let Some(position) = flight.reached {
-            self.queue.push_front(Step::Reached(position));
+    fn put_back(&mut self, message: Message<P>) {
+        if let Some(position) = message.reached {
+            self.queue.push_front(Entry::Position(position));
         }
         if matches!(self.batching, Batching::Digest(_)) {
-            let later = mem::replace(&mut self.digest, flight.digest);
+            let later = mem::replace(&mut self.digest, message.digest);
             self.digest.merge(later);
             return;
         }
-        self.queued += flight.digest.bytes();
-        for item in flight.digest.shown.into_iter().rev() {
-            self.queue.push_front(Step::Send(Box::new(item)));
+        self.queued_bytes += message.digest.bytes();
+        for item in message.digest.shown.into_iter().rev() {
+            self.queue.push_front(Entry::Item(Box::new(item)));
         }
     }
 
-    /// Empties the queue if its last entry is a `Step::Reached`, a mark that names a point in the API server's
+    /// Empties the queue if its last entry is a `Entry::Position`, a mark that names a point in the API server's
     /// sequence of changes, and returns this point. Otherwise returns `None` and changes nothing.
-    fn pop_reached(&mut self) -> Option<P> {
+    fn take_last_position(&mut self) -> Option<P> {
         match self.queue.pop_back()? {
-            Step::Reached(position) => {
+            Entry::Position(position) => {
                 self.queue.clear();
                 Some(position)
             }
-            step @ Step::Send(_) => {
-                self.queue.push_back(step);
+            entry @ Entry::Item(_) => {
+                self.queue.push_back(entry);
                 None
             }
         }
@@ -329,9 +342,9 @@ impl<P: Clone> Outbox<P> {
         if self.is_empty()
             && self.in_flight.is_none()
             && self.suspect.is_none()
-            && let Some(position) = self.pop_reached()
+            && let Some(position) = self.take_last_position()
         {
-            self.done = Some(position);
+            self.committed = Some(position);
         }
     }
 }

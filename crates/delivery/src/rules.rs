@@ -7,14 +7,14 @@ use crate::Item;
 
 /// Maximum number of JSON values of an Observation that a Destination's CEL expressions can read. Its `details`
 /// have at most 64 KiB.
-const VALUES: usize = 100_000;
+const MAX_VALUES: usize = 100_000;
 
 /// Largest Observation that is sent to a Destination, in bytes. Gateways send for the cores, and take up to 1 MiB.
-const LARGEST: usize = 900 * 1_024;
+const MAX_ITEM_BYTES: usize = 900 * 1_024;
 
 /// Number of Destinations after which an event isn't sent on: one of them leads back to an Ingestor, and the event
 /// would go round without end.
-const HOPS: u32 = 3;
+const MAX_HOPS: u32 = 3;
 
 /// Decision of a Destination about an Observation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub enum Choice {
 /// A Destination's rules for what to send, with their CEL expressions compiled.
 #[derive(Clone, Debug)]
 pub struct Rules {
-    least: Severity,
+    min_severity: Severity,
     when: Option<Program>,
     key: Option<Program>,
     resolve_if: Option<Program>,
@@ -53,7 +53,7 @@ impl Rules {
         let resolve_if = pager.and_then(|pager| pager.resolve_if.as_ref());
         let body = spec.webhook.as_ref().and_then(|it| it.body.as_ref());
         Ok(Self {
-            least: spec.min_severity,
+            min_severity: spec.min_severity,
             when: compile("when", spec.when.as_ref())?,
             key: compile("pagerDuty.key", key)?,
             resolve_if: compile("pagerDuty.resolveIf", resolve_if)?,
@@ -65,7 +65,7 @@ impl Rules {
     /// mistake in it hides no alert. The second value describes a mistake in an expression.
     #[must_use]
     pub fn choose(&self, item: &Item) -> (Choice, Option<String>) {
-        let is_severe = item.spec.severity <= self.least;
+        let is_severe = item.spec.severity <= self.min_severity;
         if !is_severe && (self.resolve_if.is_none() || !self.resolves(item)) {
             return (Choice::Skip, None);
         }
@@ -83,11 +83,11 @@ impl Rules {
             let title = item.title();
             mistake = why.map(|why| format!("`when` failed for {title}, which is sent: {why}"));
         }
-        let refused = if item.body.len() > LARGEST {
+        let reason = if item.body.len() > MAX_ITEM_BYTES {
             "it is larger than a gateway takes".to_owned()
-        } else if item.hops() >= HOPS {
+        } else if item.hops() >= MAX_HOPS {
             format!(
-                "its event has come through {HOPS} Destinations: one of them sends to an Ingestor whose Observations it gets"
+                "its event has come through {MAX_HOPS} Destinations: one of them sends to an Ingestor whose Observations it gets"
             )
         } else if let Some(Err(why)) = self.body(item) {
             let title = item.title();
@@ -98,7 +98,7 @@ impl Rules {
         } else {
             return (Choice::Send, mistake);
         };
-        (Choice::Refuse(refused), mistake)
+        (Choice::Refuse(reason), mistake)
     }
 
     /// Returns the body of the request that sends an Observation, if the Destination has an expression for it.
@@ -130,20 +130,20 @@ impl Rules {
     pub fn incident(&self, item: &Item) -> String {
         let key = self.key.as_ref();
         let value = key.and_then(|key| evaluate(key, item).ok());
-        let named = value.and_then(|value| cel::plain(&value));
-        named.filter(|name| !name.is_empty()).unwrap_or_else(|| {
+        let key_text = value.and_then(|value| cel::plain(&value));
+        key_text.filter(|name| !name.is_empty()).unwrap_or_else(|| {
             let Ok(Observation { spec, .. }) = item.observation() else {
                 return item.title();
             };
-            let about = serde_json::to_string(&spec.resource).unwrap_or_default();
+            let resource = serde_json::to_string(&spec.resource).unwrap_or_default();
             let has_name = spec.resource.as_ref().is_some_and(|it| it.name.is_some());
             // An alert and its end mostly have different event types. Without a named resource, the source alone
             // would make one incident of all its alerts.
             let has_end = self.resolve_if.is_some() || item.spec.ended.is_some();
             if has_end && has_name {
-                format!("{}/{about}", spec.source)
+                format!("{}/{resource}", spec.source)
             } else {
-                format!("{}/{}/{about}", spec.source, spec.event_type)
+                format!("{}/{}/{resource}", spec.source, spec.event_type)
             }
         })
     }
@@ -166,7 +166,7 @@ pub fn event(spec: &ObservationSpec) -> Inputs {
         let value = if name == "detectedAt" {
             Value::Timestamp(spec.detected_at.0)
         } else {
-            cel::from_json(&value.to_string(), DEPTH, VALUES).ok()?
+            cel::from_json(&value.to_string(), DEPTH, MAX_VALUES).ok()?
         };
         Some((name.as_str(), value))
     });
@@ -299,7 +299,7 @@ mod tests {
         assert_eq!(rules.choose(&sent), (Choice::Send, None));
         let round =
             json!({ "/metadata": { "name": "one", "annotations": { "zen.io/hops": "3" } } });
-        let large = json!({ "/spec/details": { "alertname": "x".repeat(LARGEST) } });
+        let large = json!({ "/spec/details": { "alertname": "x".repeat(MAX_ITEM_BYTES) } });
         let without = json!({ "/spec/details": { "other": 1 } });
         for (change, why, is_mistake) in [
             (round, "3 Destinations", false),

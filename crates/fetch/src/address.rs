@@ -79,11 +79,11 @@ pub fn check(address: IpAddr, allowed: &[IpNet]) -> Result<(), &'static str> {
     if is_in(address, allowed) {
         return Ok(());
     }
-    let special = match meant(address) {
-        IpAddr::V4(address) => named(&V4, |network| network.contains(&address)),
+    let special = match to_canonical(address) {
+        IpAddr::V4(address) => range_name(&V4, |network| network.contains(&address)),
         IpAddr::V6(Ipv6Addr::LOCALHOST) => Some(LOOPBACK),
         IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Some(UNSPECIFIED),
-        IpAddr::V6(address) => named(&V6, |network| network.contains(&address))
+        IpAddr::V6(address) => range_name(&V6, |network| network.contains(&address))
             .or_else(|| (!GLOBAL.contains(&address)).then_some(RESERVED)),
     };
     special.map_or(Ok(()), Err)
@@ -91,17 +91,22 @@ pub fn check(address: IpAddr, allowed: &[IpNet]) -> Result<(), &'static str> {
 
 /// Returns whether one of the networks contains the address.
 pub(crate) fn is_in(address: IpAddr, networks: &[IpNet]) -> bool {
-    let meant = meant(address);
-    let has = |network: &IpNet| network.contains(&address) || network.contains(&meant);
-    networks.iter().any(has)
+    let canonical = to_canonical(address);
+    let contains = |network: &IpNet| network.contains(&address) || network.contains(&canonical);
+    networks.iter().any(contains)
 }
 
-fn named<N>(table: &[(N, &'static str)], has: impl Fn(&N) -> bool) -> Option<&'static str> {
-    let mut all = table.iter();
-    all.find(|(network, _)| has(network)).map(|(_, name)| *name)
+fn range_name<N>(
+    table: &[(N, &'static str)],
+    contains: impl Fn(&N) -> bool,
+) -> Option<&'static str> {
+    let mut ranges = table.iter();
+    ranges
+        .find(|(network, _)| contains(network))
+        .map(|(_, name)| *name)
 }
 
-fn meant(address: IpAddr) -> IpAddr {
+fn to_canonical(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V6(v6) if NAT64.contains(&v6) => {
             let [.., a, b, c, d] = v6.octets();
@@ -240,7 +245,7 @@ mod tests {
     #[test]
     fn listed_network_is_allowed_in_every_form() {
         let allowed = ["10.1.0.0/16", "fd12::/32"].map(|text| text.parse().unwrap());
-        for (text, right) in [
+        for (text, is_allowed) in [
             ("10.1.2.3", true),
             ("::ffff:10.1.2.3", true),
             ("64:ff9b::10.1.2.3", true),
@@ -250,7 +255,7 @@ mod tests {
             ("127.0.0.1", false),
         ] {
             let address: IpAddr = text.parse().unwrap();
-            assert_eq!(check(address, &allowed).is_ok(), right, "{text}");
+            assert_eq!(check(address, &allowed).is_ok(), is_allowed, "{text}");
         }
     }
 }

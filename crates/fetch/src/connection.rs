@@ -15,7 +15,7 @@ use tokio_util::either::Either;
 use crate::Error;
 
 /// Maximum size of a response's header, in bytes.
-const HEADER: usize = 64 * 1_024;
+const MAX_HEADER_BYTES: usize = 64 * 1_024;
 
 pub(crate) type Socket = Either<TcpStream, TlsStream<TcpStream>>;
 
@@ -40,7 +40,7 @@ impl fmt::Debug for Connection {
 impl Connection {
     pub(crate) async fn new(socket: Socket) -> hyper::Result<Self> {
         let (sender, connection) = http1::Builder::new()
-            .max_buf_size(HEADER)
+            .max_buf_size(MAX_HEADER_BYTES)
             .handshake(TokioIo::new(socket))
             .await?;
         let driver = connection.then(|_closed| std::future::pending()).boxed();
@@ -63,7 +63,7 @@ impl Connection {
     }
 
     /// Reads the body of a response from `host`, up to `limit` bytes.
-    pub(crate) async fn read(
+    pub(crate) async fn read_body(
         &mut self,
         response: Response<Incoming>,
         method: &Method,

@@ -27,14 +27,14 @@ use crate::{
 };
 
 /// Maximum number of redirects that one request follows. Each must lead to the same host.
-const REDIRECTS: usize = 3;
+const MAX_REDIRECTS: usize = 3;
 
 /// Maximum number of a host's IP addresses to which a connection is tried.
-const ADDRESSES: usize = 4;
+const MAX_ADDRESSES: usize = 4;
 
 /// Maximum time for a connection to one of a host's IP addresses. It is short, so that the next address still has
 /// time.
-const CONNECT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// HTTP client for URLs that users or senders name. It reaches only public addresses and the networks that an
 /// operator allows.
@@ -45,7 +45,7 @@ pub struct Guard(Arc<Inner>);
 struct Inner {
     options: Options,
     trust: Trust,
-    places: RequestSlots,
+    slots: RequestSlots,
 }
 
 /// Addresses of metadata services in private ranges, not in link-local ones as elsewhere: EC2's, that of EKS Pod
@@ -59,19 +59,19 @@ const METADATA: [IpAddr; 3] = [
 impl Guard {
     #[must_use]
     pub fn new(options: Options) -> Self {
-        Self::of(options, RequestSlots::default())
+        Self::with_slots(options, RequestSlots::default())
     }
 
-    /// Creates an HTTP client that runs at most `in_all` requests at once, whatever their hosts.
+    /// Creates an HTTP client that runs at most `max_requests` requests at once, whatever their hosts.
     #[must_use]
-    pub fn with_places(options: Options, in_all: usize) -> Self {
-        Self::of(options, RequestSlots::new(in_all, in_all))
+    pub fn with_places(options: Options, max_requests: usize) -> Self {
+        Self::with_slots(options, RequestSlots::new(max_requests, max_requests))
     }
 
-    fn of(options: Options, places: RequestSlots) -> Self {
+    fn with_slots(options: Options, slots: RequestSlots) -> Self {
         Self(Arc::new(Inner {
             trust: Trust::new(options.ca.clone()),
-            places,
+            slots,
             options,
         }))
     }
@@ -84,12 +84,12 @@ impl Guard {
         let host = Target::parse_https(url)?.host;
         let mut request = Request::new(Full::default());
         *request.uri_mut() = url.parse().map_err(|_broken| Error::Url("can't be read"))?;
-        let answer = self.send(request, bounds).await?;
-        if answer.status() != http::StatusCode::OK {
-            let status = answer.status().as_u16();
+        let response = self.send(request, bounds).await?;
+        if response.status() != http::StatusCode::OK {
+            let status = response.status().as_u16();
             return Err(Error::Status { host, status });
         }
-        Ok(answer.into_body())
+        Ok(response.into_body())
     }
 
     /// Sends a request to its URL and reads the whole response. For `GET`, redirects within the host are followed.
@@ -104,7 +104,8 @@ impl Guard {
     ) -> Result<Response<Bytes>, Error> {
         let target = Target::parse_https(&request.uri().to_string())?;
         let keep_alive = &mut KeepAlive::default();
-        self.send_to(request, target, bounds, &[], keep_alive).await
+        self.send_with_timeout(request, target, bounds, &[], keep_alive)
+            .await
     }
 
     /// Sends a request like [`Guard::send`], but also allows these `networks`, and plain http to them.
@@ -119,11 +120,11 @@ impl Guard {
         keep_alive: &mut KeepAlive,
     ) -> Result<Response<Bytes>, Error> {
         let target = Target::parse(&request.uri().to_string())?;
-        self.send_to(request, target, bounds, networks, keep_alive)
+        self.send_with_timeout(request, target, bounds, networks, keep_alive)
             .await
     }
 
-    async fn send_to(
+    async fn send_with_timeout(
         &self,
         request: Request<Full<Bytes>>,
         target: Target,
@@ -133,13 +134,13 @@ impl Guard {
     ) -> Result<Response<Bytes>, Error> {
         let host = target.host.clone();
         let time = bounds.time;
-        let following = self.follow(request, target, bounds, networks, keep_alive);
-        tokio::time::timeout(time, following)
+        let sending = self.follow_redirects(request, target, bounds, networks, keep_alive);
+        tokio::time::timeout(time, sending)
             .await
             .unwrap_or(Err(Error::Timeout { host, time }))
     }
 
-    async fn follow(
+    async fn follow_redirects(
         &self,
         request: Request<Full<Bytes>>,
         mut target: Target,
@@ -148,18 +149,18 @@ impl Guard {
         keep_alive: &mut KeepAlive,
     ) -> Result<Response<Bytes>, Error> {
         let host = target.host.clone();
-        let place = self.0.places.acquire(&host).await;
-        let _place = place.map_err(|_closed| Error::Url("can't be asked any more"))?;
-        for _ in 0..=REDIRECTS {
-            let answer = self
-                .once(&request, &target, bounds.bytes, networks, keep_alive)
+        let slot = self.0.slots.acquire(&host).await;
+        let _slot = slot.map_err(|_closed| Error::Url("can't be asked any more"))?;
+        for _ in 0..=MAX_REDIRECTS {
+            let response = self
+                .send_once(&request, &target, bounds.bytes, networks, keep_alive)
                 .await?;
-            if !answer.status().is_redirection() || request.method() != Method::GET {
-                return Ok(answer);
+            if !response.status().is_redirection() || request.method() != Method::GET {
+                return Ok(response);
             }
-            let location = answer.headers().get(LOCATION);
+            let location = response.headers().get(LOCATION);
             let location = location.and_then(|value| value.to_str().ok());
-            match location.and_then(|location| target.redirected(location)) {
+            match location.and_then(|location| target.redirect_on_same_host(location)) {
                 Some(next) => target = next,
                 None => break,
             }
@@ -167,7 +168,7 @@ impl Guard {
         Err(Error::Redirect { host })
     }
 
-    async fn once(
+    async fn send_once(
         &self,
         request: &Request<Full<Bytes>>,
         target: &Target,
@@ -175,34 +176,34 @@ impl Guard {
         networks: &[IpNet],
         keep_alive: &mut KeepAlive,
     ) -> Result<Response<Bytes>, Error> {
-        let broke = |source| Error::Http {
+        let http_error = |source| Error::Http {
             host: target.host.clone(),
             source,
         };
-        let mut asked = request.clone();
-        *asked.uri_mut() = target
+        let mut outgoing = request.clone();
+        *outgoing.uri_mut() = target
             .path
             .parse::<Uri>()
             .map_err(|_broken| Error::Url("can't be read"))?;
         let authority = HeaderValue::from_str(&target.authority());
         let authority = authority.map_err(|_broken| Error::Url("has no valid host"))?;
-        let headers = asked.headers_mut();
+        let headers = outgoing.headers_mut();
         headers.insert(HOST, authority);
         let agent = HeaderValue::from_static(concat!("zen-fabric/", env!("CARGO_PKG_VERSION")));
         headers.entry(USER_AGENT).or_insert(agent);
-        let (mut connection, response) = if let Some(mut open) = keep_alive.0.take()
+        let (mut connection, response) = if let Some(mut idle) = keep_alive.0.take()
             // A host may close an idle connection at any moment, so a failure here says nothing about the host.
-            && let Ok(response) = open.send(asked.clone()).await
+            && let Ok(response) = idle.send(outgoing.clone()).await
         {
-            (open, response)
+            (idle, response)
         } else {
             let socket = self.connect(target, networks).await?;
-            let mut new = Connection::new(socket).await.map_err(broke)?;
-            let response = new.send(asked).await.map_err(broke)?;
-            (new, response)
+            let mut fresh = Connection::new(socket).await.map_err(http_error)?;
+            let response = fresh.send(outgoing).await.map_err(http_error)?;
+            (fresh, response)
         };
         let response = connection
-            .read(response, request.method(), &target.host, limit)
+            .read_body(response, request.method(), &target.host, limit)
             .await?;
         keep_alive.0 = Some(connection);
         Ok(response)
@@ -211,74 +212,81 @@ impl Guard {
     /// Connects to one of the host's permitted IP addresses. The host's name isn't resolved again after the check,
     /// so that it can't lead elsewhere meanwhile.
     async fn connect(&self, target: &Target, networks: &[IpNet]) -> Result<Socket, Error> {
-        let addresses = self.permitted(target, networks).await?;
-        let failed = |source| Error::Connect {
+        let addresses = self.allowed_addresses(target, networks).await?;
+        let connect_error = |source| Error::Connect {
             host: target.host.clone(),
             source,
         };
         let mut connected = Err(io::Error::new(io::ErrorKind::NotFound, "it has no address"));
-        for address in addresses.into_iter().take(ADDRESSES) {
-            let connecting = tokio::time::timeout(CONNECT, TcpStream::connect(address)).await;
-            connected = connecting.unwrap_or_else(|late| Err(late.into()));
+        for address in addresses.into_iter().take(MAX_ADDRESSES) {
+            let connecting =
+                tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
+            connected = connecting.unwrap_or_else(|elapsed| Err(elapsed.into()));
             if connected.is_ok() {
                 break;
             }
         }
-        let stream = connected.map_err(failed)?;
+        let stream = connected.map_err(connect_error)?;
         // On a connection that is used again, the end of a request would wait for the receiver's delayed ACK.
-        stream.set_nodelay(true).map_err(failed)?;
-        if target.plain {
+        stream.set_nodelay(true).map_err(connect_error)?;
+        if target.is_http {
             return Ok(Socket::Left(stream));
         }
         let name = ServerName::try_from(target.host.clone());
         let name = name.map_err(|_broken| Error::Url("has no valid host"))?;
         let connector = TlsConnector::from(self.0.trust.config().await?);
-        let stream = connector.connect(name, stream).await.map_err(failed)?;
+        let stream = connector
+            .connect(name, stream)
+            .await
+            .map_err(connect_error)?;
         Ok(Socket::Right(stream))
     }
 
     /// Resolves the host of a URL, and returns the IP addresses to which requests may go.
-    async fn permitted(
+    async fn allowed_addresses(
         &self,
         target: &Target,
         networks: &[IpNet],
     ) -> Result<Vec<SocketAddr>, Error> {
         let host = || target.host.clone();
         let options = &self.0.options;
-        let found = options.resolver.resolve(&target.host, target.port).await;
-        let mut found = found.map_err(|source| Error::Resolve {
+        let addresses = options.resolver.resolve(&target.host, target.port).await;
+        let mut addresses = addresses.map_err(|source| Error::Resolve {
             host: host(),
             source,
         })?;
         // Whatever networks are open.
-        if found.iter().any(|address| METADATA.contains(&address.ip())) {
+        if addresses
+            .iter()
+            .any(|address| METADATA.contains(&address.ip()))
+        {
             return Err(Error::Refused {
                 host: host(),
                 range: "a link-local",
             });
         }
-        if target.plain {
-            found.retain(|address| address::is_in(address.ip(), networks));
-            if found.is_empty() {
+        if target.is_http {
+            addresses.retain(|address| address::is_in(address.ip(), networks));
+            if addresses.is_empty() {
                 return Err(Error::Url("must begin with https://"));
             }
-            return Ok(found);
+            return Ok(addresses);
         }
-        let mut refused = None;
-        found.retain(|address| {
+        let mut refused_range = None;
+        addresses.retain(|address| {
             if address::is_in(address.ip(), networks) {
                 return true;
             }
             let checked = address::check(address.ip(), &options.allowed);
-            refused = refused.or_else(|| checked.err());
+            refused_range = refused_range.or_else(|| checked.err());
             checked.is_ok()
         });
-        match refused {
-            Some(range) if found.is_empty() => Err(Error::Refused {
+        match refused_range {
+            Some(range) if addresses.is_empty() => Err(Error::Refused {
                 host: host(),
                 range,
             }),
-            _ => Ok(found),
+            _ => Ok(addresses),
         }
     }
 }

@@ -40,7 +40,7 @@ impl Default for Options {
         Self {
             allowed: Vec::new(),
             ca: None,
-            resolver: Arc::new(System),
+            resolver: Arc::new(SystemResolver),
         }
     }
 }
@@ -56,9 +56,9 @@ pub trait Resolve: Send + Sync + fmt::Debug + 'static {
 
 /// DNS resolver of the machine.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct System;
+pub struct SystemResolver;
 
-impl Resolve for System {
+impl Resolve for SystemResolver {
     fn resolve<'a>(
         &'a self,
         host: &'a str,

@@ -7,36 +7,36 @@ use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 /// Maximum number of requests that the HTTP client runs at once, over all hosts. Each takes a connection and memory
 /// for its response. A few are enough, because responses are small and are fetched every few minutes.
-const IN_ALL: usize = 16;
+const MAX_TOTAL: usize = 16;
 
 /// Maximum number of requests to one host at the same time, so that a hanging host leaves room for others.
-const TO_ONE: usize = 2;
+const MAX_PER_HOST: usize = 2;
 
 #[derive(Debug)]
 pub(crate) struct RequestSlots {
-    all: Arc<Semaphore>,
-    to_one: usize,
+    total: Arc<Semaphore>,
+    max_per_host: usize,
     hosts: Mutex<HashMap<String, Arc<Semaphore>>>,
 }
 
 /// Permission for one running request. Dropping it makes room for the next.
 #[derive(Debug)]
 pub(crate) struct RequestSlot {
-    _of_host: OwnedSemaphorePermit,
-    _of_all: OwnedSemaphorePermit,
+    _host: OwnedSemaphorePermit,
+    _total: OwnedSemaphorePermit,
 }
 
 impl Default for RequestSlots {
     fn default() -> Self {
-        Self::new(IN_ALL, TO_ONE)
+        Self::new(MAX_TOTAL, MAX_PER_HOST)
     }
 }
 
 impl RequestSlots {
-    pub(crate) fn new(in_all: usize, to_one: usize) -> Self {
+    pub(crate) fn new(max_total: usize, max_per_host: usize) -> Self {
         Self {
-            all: Arc::new(Semaphore::new(in_all)),
-            to_one,
+            total: Arc::new(Semaphore::new(max_total)),
+            max_per_host,
             hosts: Mutex::default(),
         }
     }
@@ -44,16 +44,16 @@ impl RequestSlots {
     /// Waits until a request to `host` may run. The host's own limit comes first, so that requests that wait for a
     /// busy host don't use up the limit for all hosts.
     pub(crate) async fn acquire(&self, host: &str) -> Result<RequestSlot, AcquireError> {
-        let of_host = {
+        let host_slots = {
             let mut hosts = self.hosts.lock();
             // Hosts that nobody asks any more: only the map still has their places.
-            hosts.retain(|_, places| Arc::strong_count(places) > 1);
-            let places = hosts.entry(host.to_owned());
-            Arc::clone(places.or_insert_with(|| Arc::new(Semaphore::new(self.to_one))))
+            hosts.retain(|_, slots| Arc::strong_count(slots) > 1);
+            let slots = hosts.entry(host.to_owned());
+            Arc::clone(slots.or_insert_with(|| Arc::new(Semaphore::new(self.max_per_host))))
         };
         Ok(RequestSlot {
-            _of_host: of_host.acquire_owned().await?,
-            _of_all: Arc::clone(&self.all).acquire_owned().await?,
+            _host: host_slots.acquire_owned().await?,
+            _total: Arc::clone(&self.total).acquire_owned().await?,
         })
     }
 }
@@ -66,24 +66,24 @@ mod tests {
 
     #[tokio::test]
     async fn one_host_leaves_room_for_others() {
-        let places = RequestSlots::default();
+        let slots = RequestSlots::default();
         let mut held = Vec::new();
-        for _ in 0..TO_ONE {
-            held.push(places.acquire("a").now_or_never().unwrap().unwrap());
+        for _ in 0..MAX_PER_HOST {
+            held.push(slots.acquire("a").now_or_never().unwrap().unwrap());
         }
-        assert!(places.acquire("a").now_or_never().is_none());
-        for host in TO_ONE..IN_ALL {
+        assert!(slots.acquire("a").now_or_never().is_none());
+        for host in MAX_PER_HOST..MAX_TOTAL {
             held.push(
-                places
+                slots
                     .acquire(&host.to_string())
                     .now_or_never()
                     .unwrap()
                     .unwrap(),
             );
         }
-        assert!(places.acquire("b").now_or_never().is_none());
+        assert!(slots.acquire("b").now_or_never().is_none());
         drop(held);
-        drop(places.acquire("a").now_or_never().unwrap().unwrap());
-        assert_eq!(places.hosts.lock().len(), 1, "hosts are forgotten");
+        drop(slots.acquire("a").now_or_never().unwrap().unwrap());
+        assert_eq!(slots.hosts.lock().len(), 1, "hosts are forgotten");
     }
 }

@@ -5,13 +5,13 @@ use http::Uri;
 use crate::Error;
 
 /// Maximum length of a URL in bytes. Browsers and load balancers have the same limit.
-const LONGEST: usize = 2_048;
+const MAX_URL_BYTES: usize = 2_048;
 
 /// Parsed URL to which a request should go.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
     /// True if the URL begins with `http://` instead of `https://`.
-    pub(crate) plain: bool,
+    pub(crate) is_http: bool,
     /// Host name or IP address in the URL, in lower case and without brackets.
     pub(crate) host: String,
     pub(crate) port: u16,
@@ -23,18 +23,18 @@ impl Target {
     /// Parses a URL that must begin with `https://`.
     pub(crate) fn parse_https(url: &str) -> Result<Self, Error> {
         let target = Self::parse(url)?;
-        if target.plain {
+        if target.is_http {
             return Err(Error::Url("must begin with https://"));
         }
         Ok(target)
     }
 
     pub(crate) fn parse(url: &str) -> Result<Self, Error> {
-        if url.len() > LONGEST {
+        if url.len() > MAX_URL_BYTES {
             return Err(Error::Url("is too long"));
         }
         let uri: Uri = url.parse().map_err(|_broken| Error::Url("can't be read"))?;
-        let plain = match uri.scheme_str() {
+        let is_http = match uri.scheme_str() {
             Some("https") => false,
             Some("http") => true,
             _ => return Err(Error::Url("must begin with https://")),
@@ -46,10 +46,10 @@ impl Target {
         let host = authority.host().trim_matches(['[', ']']);
         let host = host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase();
         // `port()` gives none for a text that is no port, and the name alone would be asked.
-        let named = authority.as_str().len() > authority.host().len();
+        let has_port = authority.as_str().len() > authority.host().len();
         let port = match authority.port_u16() {
             Some(port) if port > 0 => port,
-            None if !named => default_port(plain),
+            None if !has_port => default_port(is_http),
             _ => return Err(Error::Url("has no valid port")),
         };
         if host.is_empty() {
@@ -57,7 +57,7 @@ impl Target {
         }
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         Ok(Self {
-            plain,
+            is_http,
             host,
             port,
             path: path.to_owned(),
@@ -71,7 +71,7 @@ impl Target {
         } else {
             self.host.clone()
         };
-        if self.port == default_port(self.plain) {
+        if self.port == default_port(self.is_http) {
             host
         } else {
             format!("{host}:{}", self.port)
@@ -80,7 +80,7 @@ impl Target {
 
     /// Returns the URL to which a redirect leads: another path of the same host and port. `None`: it leads
     /// elsewhere.
-    pub(crate) fn redirected(&self, location: &str) -> Option<Self> {
+    pub(crate) fn redirect_on_same_host(&self, location: &str) -> Option<Self> {
         if location.starts_with('/') && !location.starts_with("//") {
             let url = format!("https://{}{location}", self.authority());
             return Self::parse_https(&url).ok();
@@ -90,9 +90,9 @@ impl Target {
     }
 }
 
-/// Returns the default port of http (`plain`) or https.
-const fn default_port(plain: bool) -> u16 {
-    if plain { 80 } else { 443 }
+/// Returns the default port of http (`is_http`) or https.
+const fn default_port(is_http: bool) -> u16 {
+    if is_http { 80 } else { 443 }
 }
 
 #[cfg(test)]
@@ -120,9 +120,9 @@ mod tests {
             ("https://a b/", None),
             ("https://a.example.test/\r\nX: y", None),
         ] {
-            let read = Target::parse_https(url).ok();
-            let read = read.as_ref().map(|it| (&*it.host, it.port, &*it.path));
-            assert_eq!(read, target, "{url}");
+            let parsed = Target::parse_https(url).ok();
+            let parsed = parsed.as_ref().map(|it| (&*it.host, it.port, &*it.path));
+            assert_eq!(parsed, target, "{url}");
         }
     }
 
@@ -134,7 +134,7 @@ mod tests {
         ] {
             let target = Target::parse(url).unwrap();
             assert_eq!((target.port, &*target.authority()), (port, authority));
-            assert!(target.plain && Target::parse_https(url).is_err());
+            assert!(target.is_http && Target::parse_https(url).is_err());
         }
     }
 
@@ -152,7 +152,7 @@ mod tests {
             ("y", None),
             ("/\\b.example.test", Some("/\\b.example.test")),
         ] {
-            let to = from.redirected(location);
+            let to = from.redirect_on_same_host(location);
             assert_eq!(to.as_ref().map(|to| &*to.path), path, "{location}");
         }
     }

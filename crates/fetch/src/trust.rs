@@ -19,14 +19,14 @@ use crate::Error;
 #[derive(Debug)]
 pub(crate) struct Trust {
     ca: Option<PathBuf>,
-    made: Mutex<Option<(Vec<u8>, Arc<ClientConfig>)>>,
+    cached: Mutex<Option<(Vec<u8>, Arc<ClientConfig>)>>,
 }
 
 impl Trust {
     pub(crate) const fn new(ca: Option<PathBuf>) -> Self {
         Self {
             ca,
-            made: Mutex::new(None),
+            cached: Mutex::new(None),
         }
     }
 
@@ -37,27 +37,28 @@ impl Trust {
                 Error::Trust(format!("{} can't be read: {error}", path.display()))
             })?,
         };
-        let mut made = self.made.lock();
-        if let Some((of, config)) = &*made
-            && *of == pem
+        let mut cached = self.cached.lock();
+        if let Some((cached_pem, config)) = &*cached
+            && *cached_pem == pem
         {
             return Ok(Arc::clone(config));
         }
         let config = Arc::new(config(&pem)?);
-        *made = Some((pem, Arc::clone(&config)));
+        *cached = Some((pem, Arc::clone(&config)));
         Ok(config)
     }
 }
 
 fn config(pem: &[u8]) -> Result<ClientConfig, Error> {
-    let refused = |error: rustls::Error| Error::Trust(error.to_string());
+    let trust_error = |error: rustls::Error| Error::Trust(error.to_string());
     let extra: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     let extra = extra.map_err(|error| Error::Trust(error.to_string()))?;
     let provider = Arc::new(aws_lc_rs::default_provider());
-    let verifier = Verifier::new_with_extra_roots(extra, Arc::clone(&provider)).map_err(refused)?;
+    let verifier =
+        Verifier::new_with_extra_roots(extra, Arc::clone(&provider)).map_err(trust_error)?;
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .map_err(refused)?
+        .map_err(trust_error)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth();

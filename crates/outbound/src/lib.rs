@@ -30,7 +30,7 @@ use parking_lot::Mutex;
 use tokio::{sync::oneshot, time::sleep};
 use tracing::warn;
 
-use self::{memory::Memory, rate_limit::RateLimit, request::Target};
+use self::{memory::AcceptedCache, rate_limit::RateLimit, request::Target};
 use api::{Destination, annotations::DELIVER_TO, destination::ANSWER};
 use base::{IngestorUid, tasks::Tasks, time::Clock};
 use journal::outgoing::{Answer, NotSent, Sender, Sending};
@@ -44,14 +44,14 @@ const BOUNDS: Bounds = Bounds {
 };
 
 /// Maximum number of requests to receivers of Observations at once, each for another Destination.
-const AT_ONCE: usize = 1_024;
+const MAX_REQUESTS: usize = 1_024;
 
 /// Time for which a Destination and its Secret are used before they are read again. The connection to the
 /// receiver is used no longer, so that its address is checked anew.
-const READ_EVERY: Duration = Duration::from_secs(10);
+const RELOAD_EVERY: Duration = Duration::from_secs(10);
 
 /// Time without a message to a Destination after which the gateway forgets which Observations its receiver has.
-const KNOWN_FOR: Duration = Duration::from_mins(20);
+const FORGET_AFTER: Duration = Duration::from_mins(20);
 
 /// Interval at which idle connections are closed, and idle Destinations forgotten.
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
@@ -84,13 +84,13 @@ struct Inner {
     guard: Guard,
     region: Arc<str>,
     /// Private networks to which Observations may be sent.
-    open: Vec<IpNet>,
-    limit: Mutex<RateLimit>,
+    allowed_networks: Vec<IpNet>,
+    rate_limit: Mutex<RateLimit>,
     /// For each Destination: when it was last used, its receiver, and what was sent. `IngestorUid` holds its UID.
-    known: Mutex<HashMap<IngestorUid, (Instant, Shared)>>,
+    receivers: Mutex<HashMap<IngestorUid, (Instant, SharedReceiver)>>,
 }
 
-type Shared = Arc<tokio::sync::Mutex<ReceiverState>>;
+type SharedReceiver = Arc<tokio::sync::Mutex<ReceiverState>>;
 
 /// Receiver of a Destination, and the Observations that it has accepted lately. Locked while Observations are sent,
 /// so that only one request to the receiver runs at a time.
@@ -98,7 +98,7 @@ type Shared = Arc<tokio::sync::Mutex<ReceiverState>>;
 struct ReceiverState {
     /// Receiver, the `metadata.generation` of the Destination that it was read from, and the time of reading.
     target: Option<(Target, i64, Instant)>,
-    taken: Memory,
+    accepted: AcceptedCache,
     connection: KeepAlive,
 }
 
@@ -110,18 +110,18 @@ impl fmt::Debug for Outbound {
 
 impl Sender for Outbound {
     fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
-        let known = self.0.known(&sending.destination);
+        let receiver = self.0.receivers(&sending.destination);
         let inner = Arc::clone(&self.0);
-        let (done, answer) = oneshot::channel();
+        let (reply, answer) = oneshot::channel();
         let delivery = async move {
-            let mut known = known.lock_owned().await;
-            if done.is_closed() {
+            let mut receiver = receiver.lock_owned().await;
+            if reply.is_closed() {
                 // The core has gone before anything was sent, and the next one asks again.
                 return;
             }
-            let sent = inner.deliver(&mut known, sending).await;
+            let result = inner.deliver(&mut receiver, sending).await;
             // The core may have gone meanwhile. The next one asks again, and learns what was taken.
-            done.send(sent).ok();
+            reply.send(result).ok();
         };
         self.0.tasks.spawn_contained("gateway-delivery", delivery);
         async { answer.await.unwrap_or(Err(NotSent::Closing)) }.boxed()
@@ -134,7 +134,7 @@ impl Outbound {
         clock: Arc<dyn Clock>,
         tasks: Tasks,
         fetch: &fetch::Options,
-        open: Vec<IpNet>,
+        allowed_networks: Vec<IpNet>,
         region: Arc<str>,
     ) -> Self {
         let options = fetch::Options {
@@ -146,16 +146,16 @@ impl Outbound {
             client,
             clock,
             tasks,
-            guard: Guard::with_places(options, AT_ONCE),
+            guard: Guard::with_places(options, MAX_REQUESTS),
             region,
-            open,
-            limit: Mutex::default(),
-            known: Mutex::default(),
+            allowed_networks,
+            rate_limit: Mutex::default(),
+            receivers: Mutex::default(),
         });
-        let (swept, stop) = (Arc::clone(&inner), inner.tasks.token());
+        let (sweeper, stop) = (Arc::clone(&inner), inner.tasks.token());
         inner.tasks.spawn("gateway-receivers", async move {
             while stop.run_until_cancelled(sleep(SWEEP_EVERY)).await.is_some() {
-                swept.sweep();
+                sweeper.sweep();
             }
         });
         Self(inner)
@@ -163,93 +163,98 @@ impl Outbound {
 }
 
 impl Inner {
-    fn known(&self, destination: &IngestorUid) -> Arc<tokio::sync::Mutex<ReceiverState>> {
+    fn receivers(&self, destination: &IngestorUid) -> Arc<tokio::sync::Mutex<ReceiverState>> {
         let now = self.clock.instant();
-        let mut all = self.known.lock();
-        let (asked, known) = all
+        let mut receivers = self.receivers.lock();
+        let (used_at, receiver) = receivers
             .entry(destination.clone())
             .or_insert_with(|| (now, Arc::default()));
-        *asked = now;
-        Arc::clone(known)
+        *used_at = now;
+        Arc::clone(receiver)
     }
 
     /// Closes idle connections, and forgets the Destinations and namespaces that send no more.
     fn sweep(&self) {
         let now = self.clock.instant();
-        self.limit.lock().forget_idle(now);
-        self.known.lock().retain(|_, (used, receiver)| {
-            let idle = now.saturating_duration_since(*used);
+        self.rate_limit.lock().forget_idle(now);
+        self.receivers.lock().retain(|_, (used_at, receiver)| {
+            let idle = now.saturating_duration_since(*used_at);
             if idle >= SWEEP_EVERY
                 && let Ok(mut receiver) = receiver.try_lock()
             {
                 receiver.connection = KeepAlive::default();
             }
-            idle < KNOWN_FOR
+            idle < FORGET_AFTER
         });
     }
 
     async fn deliver(
         &self,
-        known: &mut ReceiverState,
+        receiver: &mut ReceiverState,
         sending: Sending,
     ) -> Result<Answer, NotSent> {
         let now = self.clock.instant();
-        let target = match known.target.take() {
-            Some((target, generation, at))
+        let target = match receiver.target.take() {
+            Some((target, generation, loaded_at))
                 if generation >= sending.generation
-                    && now.saturating_duration_since(at) < READ_EVERY =>
+                    && now.saturating_duration_since(loaded_at) < RELOAD_EVERY =>
             {
-                known.target = Some((target.clone(), generation, at));
+                receiver.target = Some((target.clone(), generation, loaded_at));
                 target
             }
             _ => {
-                known.connection = KeepAlive::default();
-                let (target, generation) = self.target(&sending).await?;
-                known.target = Some((target.clone(), generation, now));
+                receiver.connection = KeepAlive::default();
+                let (target, generation) = self.load_target(&sending).await?;
+                receiver.target = Some((target.clone(), generation, now));
                 target
             }
         };
         let mut digest = Digest {
-            shown: read(sending.observations)?,
+            shown: parse_items(sending.observations)?,
             others: sending.others,
         };
         // Those that a message only counts may be new, so it is sent whole.
         if digest.others == Counts::default() {
-            let has = |item: &Item| known.taken.has(item, target.incident(item).as_deref());
-            digest.shown.retain(|item| !has(item));
+            let is_repeat = |item: &Item| {
+                receiver
+                    .accepted
+                    .contains(item, target.incident_key(item).as_deref())
+            };
+            digest.shown.retain(|item| !is_repeat(item));
         }
         if digest.is_empty() {
-            return Ok(answered(&target, Response::new(Bytes::new())));
+            return Ok(redacted_answer(&target, Response::new(Bytes::new())));
         }
         let namespace = &sending.namespace;
-        let connection = &mut known.connection;
-        let mut answer = self
-            .request(&target, connection, &digest, namespace, false)
+        let connection = &mut receiver.connection;
+        let mut response = self
+            .send_message(&target, connection, &digest, namespace, false)
             .await?;
-        let refuses = |answer: &Response<_>| verdict(answer.status().as_u16()) == Verdict::Refused;
-        if !target.takes_each() && refuses(&answer) {
-            warn!(%namespace, destination = %sending.name, status = %answer.status(), "a chat refuses a message, and gets it without texts of senders");
-            answer = self
-                .request(&target, connection, &digest, namespace, true)
+        let is_refusal =
+            |response: &Response<_>| verdict(response.status().as_u16()) == Verdict::Refused;
+        if !target.is_webhook_or_pager() && is_refusal(&response) {
+            warn!(%namespace, destination = %sending.name, status = %response.status(), "a chat refuses a message, and gets it without texts of senders");
+            response = self
+                .send_message(&target, connection, &digest, namespace, true)
                 .await?;
         }
-        match verdict(answer.status().as_u16()) {
+        match verdict(response.status().as_u16()) {
             Verdict::Taken => {
                 let now = self.clock.instant();
                 for item in &digest.shown {
-                    let incident = target.incident(item);
-                    known.taken.add(item, incident.as_deref(), now);
+                    let incident = target.incident_key(item);
+                    receiver.accepted.add(item, incident.as_deref(), now);
                 }
             }
             // The answer to the next Observation tells the core whose fault that is, so it must be the receiver's.
-            Verdict::Refused => known.taken = Memory::default(),
+            Verdict::Refused => receiver.accepted = AcceptedCache::default(),
             Verdict::Failed => {}
         }
-        Ok(answered(&target, answer))
+        Ok(redacted_answer(&target, response))
     }
 
     /// Sends a message as soon as the namespace's limit allows it. `is_plain`: without texts of senders.
-    async fn request(
+    async fn send_message(
         &self,
         target: &Target,
         connection: &mut KeepAlive,
@@ -257,54 +262,60 @@ impl Inner {
         namespace: &str,
         is_plain: bool,
     ) -> Result<Response<Bytes>, NotSent> {
-        let wait = self.limit.lock().reserve(namespace, self.clock.instant());
+        let wait = self
+            .rate_limit
+            .lock()
+            .reserve(namespace, self.clock.instant());
         if !wait.is_zero() {
             sleep(wait).await;
         }
         let seconds = self.clock.now().0.div_euclid(1_000);
         let region = &self.region;
         let request = target.request(digest, seconds, Style { region, is_plain })?;
-        let answer = self
+        let response = self
             .guard
-            .send_within(request, BOUNDS, &target.open, connection)
+            .send_within(request, BOUNDS, &target.allowed_networks, connection)
             .await;
-        answer.map_err(|error| request::explained(&error))
+        response.map_err(|error| request::request_error(&error))
     }
 
     /// Reads the Destination and its Secret from the Kubernetes API. Also reads whether the annotations of its
     /// Namespace allow a receiver with a private address.
-    async fn target(&self, sending: &Sending) -> Result<(Target, i64), NotSent> {
+    async fn load_target(&self, sending: &Sending) -> Result<(Target, i64), NotSent> {
         let (namespace, name) = (&*sending.namespace, &*sending.name);
         let destination = call::get::<Destination>(&self.client, Some(namespace), name).await;
-        let destination = destination.map_err(|failure| request::unread(&failure))?;
+        let destination =
+            destination.map_err(|failure| request::destination_read_error(&failure))?;
         if destination.metadata.uid.as_deref() != Some(&*sending.destination.0) {
             let message = "another Destination has taken its name";
-            return Err(request::held("Gone", message));
+            return Err(request::not_sent("Gone", message));
         }
         let mut values = None;
-        if let Some(secret) = request::secret(&destination.spec) {
-            let read = call::get::<Secret>(&self.client, Some(namespace), &secret.name).await;
-            let read = read.map_err(|failure| request::no_secret(&failure, namespace, &secret))?;
-            request::check_kind(&read)?;
-            values = read.data;
+        if let Some(secret_ref) = request::secret(&destination.spec) {
+            let loaded = call::get::<Secret>(&self.client, Some(namespace), &secret_ref.name).await;
+            let loaded = loaded
+                .map_err(|failure| request::secret_read_error(&failure, namespace, &secret_ref))?;
+            request::check_secret_type(&loaded)?;
+            values = loaded.data;
         }
         let mut target = Target::new(destination.spec, values.unwrap_or_default())?;
-        let home = call::get::<Namespace>(&self.client, None, namespace).await;
-        let home = home.map_err(|failure| request::held("ReadFailed", &failure.to_string()))?;
-        target.open.clone_from(&self.open);
-        if target.is_listed(home.annotations().get(DELIVER_TO)) {
-            target.open.extend(PRIVATE);
+        let namespace_object = call::get::<Namespace>(&self.client, None, namespace).await;
+        let namespace_object = namespace_object
+            .map_err(|failure| request::not_sent("ReadFailed", &failure.to_string()))?;
+        target.allowed_networks.clone_from(&self.allowed_networks);
+        if target.is_listed(namespace_object.annotations().get(DELIVER_TO)) {
+            target.allowed_networks.extend(PRIVATE);
         } else {
-            target.check_pager()?;
+            target.check_pager_host()?;
         }
         Ok((target, destination.metadata.generation.unwrap_or_default()))
     }
 }
 
-fn read(observations: Vec<Bytes>) -> Result<Vec<Item>, NotSent> {
+fn parse_items(observations: Vec<Bytes>) -> Result<Vec<Item>, NotSent> {
     let items: serde_json::Result<_> = observations.into_iter().map(Item::read).collect();
     items.map_err(|error| {
-        request::held(
+        request::not_sent(
             "Unreadable",
             &format!("an Observation can't be read: {error}"),
         )
@@ -321,12 +332,12 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     u64::try_from(wait).ok().map(Duration::from_millis)
 }
 
-fn answered(target: &Target, answer: Response<Bytes>) -> Answer {
-    let text = String::from_utf8_lossy(answer.body());
+fn redacted_answer(target: &Target, response: Response<Bytes>) -> Answer {
+    let text = String::from_utf8_lossy(response.body());
     let text: String = text.trim().chars().take(2 * ANSWER).collect();
     Answer {
-        status: answer.status().as_u16(),
-        retry_after: retry_after(answer.headers()),
+        status: response.status().as_u16(),
+        retry_after: retry_after(response.headers()),
         text: target.redacted(&text).chars().take(ANSWER).collect(),
         host: target.host(),
     }

@@ -10,44 +10,47 @@ use std::{
 use delivery::Item;
 use uuid::Uuid;
 
-use super::request::hashed;
+use super::request::hash_to_uuid;
 
 /// Minimum time for which the gateway remembers that a receiver has accepted an Observation, to avoid sending it
 /// twice. The maximum is twice as long.
-const FOR: Duration = Duration::from_mins(10);
+const ROTATE_EVERY: Duration = Duration::from_mins(10);
 
 /// Number of accepted Observations after which the gateway begins to forget earlier ones sooner, so that a busy
 /// Destination takes at most 4 MiB.
-const MOST: usize = 50_000;
+const MAX_ENTRIES: usize = 50_000;
 
 /// Creation times of accepted Observations in Unix milliseconds, by their UIDs, and those of the newest ones of
 /// incidents, by hashes of the incidents' keys.
 type Accepted = HashMap<Uuid, i64>;
 
 #[derive(Default)]
-pub(super) struct Memory {
-    since: Option<Instant>,
+pub(super) struct AcceptedCache {
+    rotated_at: Option<Instant>,
     recent: Accepted,
-    before: Accepted,
+    older: Accepted,
 }
 
-impl Memory {
+impl AcceptedCache {
     /// Returns whether the receiver needs no Observation any more: it has accepted it, or a newer one of the same
     /// `incident`.
-    pub(super) fn has(&self, item: &Item, incident: Option<&str>) -> bool {
-        let made = |key: &Uuid| self.recent.get(key).or_else(|| self.before.get(key));
-        let newest = incident.and_then(|key| made(&hashed(key)));
+    pub(super) fn contains(&self, item: &Item, incident: Option<&str>) -> bool {
+        let created_at = |key: &Uuid| self.recent.get(key).or_else(|| self.older.get(key));
+        let newest = incident.and_then(|key| created_at(&hash_to_uuid(key)));
         let uid: Result<Uuid, _> = item.metadata.uid.parse();
-        uid.is_ok_and(|uid| made(&uid).is_some()) || newest.is_some_and(|at| *at > item.made())
+        uid.is_ok_and(|uid| created_at(&uid).is_some())
+            || newest.is_some_and(|at| *at > item.made())
     }
 
     pub(super) fn add(&mut self, item: &Item, incident: Option<&str>, now: Instant) {
-        let since = *self.since.get_or_insert(now);
-        if now.saturating_duration_since(since) >= FOR || self.recent.len() >= MOST {
-            self.before = mem::take(&mut self.recent);
-            self.since = Some(now);
+        let rotated_at = *self.rotated_at.get_or_insert(now);
+        if now.saturating_duration_since(rotated_at) >= ROTATE_EVERY
+            || self.recent.len() >= MAX_ENTRIES
+        {
+            self.older = mem::take(&mut self.recent);
+            self.rotated_at = Some(now);
         }
-        let keys = [item.metadata.uid.parse().ok(), incident.map(hashed)];
+        let keys = [item.metadata.uid.parse().ok(), incident.map(hash_to_uuid)];
         let keys = keys.into_iter().flatten();
         self.recent.extend(keys.map(|key| (key, item.made())));
     }

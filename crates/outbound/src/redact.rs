@@ -7,17 +7,17 @@ use base64::{
 };
 
 /// Length from which a part of a Secret is hidden, in bytes. Ordinary texts have shorter ones, too.
-const SHORTEST: usize = 8;
+const MIN_PART_BYTES: usize = 8;
 
 /// Replaces a Secret and its parts in a text by `…`, also where they are encoded as base64. The parts between
 /// characters that a receiver has escaped, such as `/`, are found by themselves.
 pub(super) fn redacted(text: &str, secret: &str) -> String {
     let path = secret.split('?').next().unwrap_or_default();
-    let whole = [secret, path].into_iter().filter(|part| part.len() > 1);
-    let text = whole.fold(text.to_owned(), |text, part| text.replace(part, "…"));
+    let full_texts = [secret, path].into_iter().filter(|part| part.len() > 1);
+    let text = full_texts.fold(text.to_owned(), |text, part| text.replace(part, "…"));
     // In base64, a text looks different behind one or two other bytes.
-    let encoded = ["", "\0", "\0\0"].map(|before| {
-        let bytes = [before, secret].concat();
+    let encoded = ["", "\0", "\0\0"].map(|padding| {
+        let bytes = [padding, secret].concat();
         [STANDARD.encode(&bytes), URL_SAFE.encode(&bytes)]
     });
     let encoded = encoded.iter().flatten();
@@ -28,22 +28,22 @@ pub(super) fn redacted(text: &str, secret: &str) -> String {
 
 /// Replaces each part of a text that is also a part of `secret`, and not too short.
 fn without_parts(text: &str, secret: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
+    let mut result = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(first) = rest.chars().next() {
         let ends = rest.char_indices().map(|(at, char)| at + char.len_utf8());
         let is_quoted = |end: &usize| rest.get(..*end).is_some_and(|part| secret.contains(part));
-        let quoted = ends.take_while(is_quoted).last().unwrap_or_default();
-        let next = if quoted >= SHORTEST {
-            shown.push('…');
-            quoted
+        let quoted_len = ends.take_while(is_quoted).last().unwrap_or_default();
+        let consumed = if quoted_len >= MIN_PART_BYTES {
+            result.push('…');
+            quoted_len
         } else {
-            shown.push(first);
+            result.push(first);
             first.len_utf8()
         };
-        rest = rest.get(next..).unwrap_or_default();
+        rest = rest.get(consumed..).unwrap_or_default();
     }
-    shown
+    result
 }
 
 #[cfg(test)]

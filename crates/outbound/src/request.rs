@@ -36,7 +36,7 @@ const NEVER_SENT: [&str; 3] = [
 ];
 
 /// Longest key of an incident that PagerDuty takes, in characters.
-const INCIDENT: usize = 255;
+const MAX_INCIDENT_KEY: usize = 255;
 
 /// Receiver to which a Destination sends Observations, with the URL or key from the Destination's Secret.
 #[derive(Clone)]
@@ -46,15 +46,15 @@ pub(super) struct Target {
     uri: Uri,
     secret: SecretString,
     /// Private networks in which the receiver may be.
-    pub(super) open: Vec<IpNet>,
+    pub(super) allowed_networks: Vec<IpNet>,
 }
 
 /// Returns the Secret that a Destination references.
 pub(super) fn secret(spec: &DestinationSpec) -> Option<ValueRef> {
     let chat = spec.slack.as_ref().or(spec.teams.as_ref());
-    let named = chat.map(|chat| &chat.secret_ref);
-    let named = named.or_else(|| spec.pager_duty.as_ref().map(|pager| &pager.secret_ref));
-    named.cloned().or_else(|| {
+    let secret_ref = chat.map(|chat| &chat.secret_ref);
+    let secret_ref = secret_ref.or_else(|| spec.pager_duty.as_ref().map(|pager| &pager.secret_ref));
+    secret_ref.cloned().or_else(|| {
         let webhook = spec.webhook.as_ref()?;
         if webhook.secret_ref.is_some() {
             return webhook.secret_ref.clone();
@@ -74,29 +74,34 @@ pub(super) fn secret(spec: &DestinationSpec) -> Option<ValueRef> {
 
 /// Returns `user:password` from a Secret of the type `kubernetes.io/basic-auth`, which has them under two keys.
 /// `None`: the Destination doesn't sign with these, or names a key.
-fn user(spec: &DestinationSpec, values: &BTreeMap<String, ByteString>) -> Option<ByteString> {
+fn basic_credentials(
+    spec: &DestinationSpec,
+    values: &BTreeMap<String, ByteString>,
+) -> Option<ByteString> {
     let basic = spec.webhook.as_ref()?.sign.as_ref()?.basic.as_ref();
     basic.filter(|basic| basic.secret_ref.key.is_none())?;
-    let held = values.iter();
-    let held = held.map(|(name, it)| (name.clone(), SecretBytes::new(it.0.clone().into())));
-    let held: BTreeMap<String, SecretBytes> = held.collect();
-    let user = basic::of_keys(&held)?;
+    let secrets = values.iter();
+    let secrets =
+        secrets.map(|(name, value)| (name.clone(), SecretBytes::new(value.0.clone().into())));
+    let secrets: BTreeMap<String, SecretBytes> = secrets.collect();
+    let user = basic::of_keys(&secrets)?;
     Some(ByteString(user.expose_secret().to_vec()))
 }
 
 /// Checks that a Secret is one that may be sent to a receiver.
-pub(super) fn check_kind(secret: &Secret) -> Result<(), NotSent> {
-    let kind = secret.type_.as_deref().unwrap_or_default();
-    if NEVER_SENT.contains(&kind) {
+pub(super) fn check_secret_type(secret: &Secret) -> Result<(), NotSent> {
+    let secret_type = secret.type_.as_deref().unwrap_or_default();
+    if NEVER_SENT.contains(&secret_type) {
         let name = secret.metadata.name.as_deref().unwrap_or_default();
-        let message =
-            format!("Secret {name} has the type {kind}, which is never sent: name another one");
-        return Err(held("SecretUnusable", &message));
+        let message = format!(
+            "Secret {name} has the type {secret_type}, which is never sent: name another one"
+        );
+        return Err(not_sent("SecretUnusable", &message));
     }
     Ok(())
 }
 
-pub(super) fn held(reason: &str, message: &str) -> NotSent {
+pub(super) fn not_sent(reason: &str, message: &str) -> NotSent {
     NotSent::Held {
         reason: reason.to_owned(),
         message: message.to_owned(),
@@ -108,23 +113,23 @@ impl Target {
         spec: DestinationSpec,
         mut values: BTreeMap<String, ByteString>,
     ) -> Result<Self, NotSent> {
-        let named = secret(&spec);
+        let secret_ref = secret(&spec);
         let sign = spec.webhook.as_ref().and_then(|it| it.sign.as_ref());
         if sign.is_some_and(|sign| sign.mtls.is_some()) {
             let message = "spec.webhook.sign can't be mtls: gateways show receivers no certificate";
-            return Err(held("SecretUnusable", message));
+            return Err(not_sent("SecretUnusable", message));
         }
         let scheme = sign.and_then(Descriptor::find);
-        if named.is_none() && scheme.is_some_and(|scheme| scheme.about.secret.is_some()) {
+        if secret_ref.is_none() && scheme.is_some_and(|scheme| scheme.about.secret.is_some()) {
             let message = "spec.webhook.sign names no Secret to sign with: set its secretRef";
-            return Err(held("SecretMissing", message));
+            return Err(not_sent("SecretMissing", message));
         }
-        if let Some(user) = user(&spec, &values) {
+        if let Some(user) = basic_credentials(&spec, &values) {
             values = BTreeMap::from([(String::new(), user)]);
         }
-        let secret = named
+        let secret = secret_ref
             .as_ref()
-            .map(|named| value(named, values))
+            .map(|secret_ref| secret_value(secret_ref, values))
             .transpose()?;
         let secret = secret.unwrap_or_default();
         let webhook = spec.webhook.as_ref();
@@ -138,26 +143,28 @@ impl Target {
             matches!(uri.scheme_str(), Some("http" | "https")) && !authority.contains('@')
         };
         let Some(uri) = uri.ok().filter(is_url) else {
-            let name = named.map(|named| named.name).unwrap_or_default();
+            let name = secret_ref
+                .map(|secret_ref| secret_ref.name)
+                .unwrap_or_default();
             let message =
                 format!("the value in Secret {name} is no URL: put in that of the webhook");
-            return Err(held("SecretUnusable", &message));
+            return Err(not_sent("SecretUnusable", &message));
         };
         let rules = Rules::new(&spec).map_err(|(field, error)| {
-            held("InvalidExpression", &format!("spec.{field}: {error}"))
+            not_sent("InvalidExpression", &format!("spec.{field}: {error}"))
         })?;
         Ok(Self {
             spec,
             rules,
             uri,
             secret,
-            open: Vec::new(),
+            allowed_networks: Vec::new(),
         })
     }
 
     /// Returns whether the receiver gets each Observation in a message of its own, so that an Observation that it
     /// already has can be left out.
-    pub(super) const fn takes_each(&self) -> bool {
+    pub(super) const fn is_webhook_or_pager(&self) -> bool {
         self.spec.webhook.is_some() || self.spec.pager_duty.is_some()
     }
 
@@ -171,16 +178,20 @@ impl Target {
     }
 
     /// Returns the key of an Observation's incident, if the receiver is PagerDuty.
-    pub(super) fn incident(&self, item: &Item) -> Option<String> {
+    pub(super) fn incident_key(&self, item: &Item) -> Option<String> {
         self.spec.pager_duty.as_ref()?;
         let key = self.rules.incident(item);
         // A shorter one stays as it is, since an incident may be open under it.
-        let is_long = key.chars().nth(INCIDENT).is_some();
-        Some(if is_long { clip(&key, INCIDENT) } else { key })
+        let is_long = key.chars().nth(MAX_INCIDENT_KEY).is_some();
+        Some(if is_long {
+            clip(&key, MAX_INCIDENT_KEY)
+        } else {
+            key
+        })
     }
 
     /// Checks that an integration key goes to PagerDuty. The namespace doesn't list the receiver.
-    pub(super) fn check_pager(&self) -> Result<(), NotSent> {
+    pub(super) fn check_pager_host(&self) -> Result<(), NotSent> {
         let host = self.uri.host().unwrap_or_default();
         if self.spec.pager_duty.is_none() || host.ends_with(".pagerduty.com") {
             return Ok(());
@@ -188,7 +199,7 @@ impl Target {
         let message = format!(
             "spec.pagerDuty.url leads to {host}, which isn't PagerDuty: list its host and port in the annotation {DELIVER_TO} of the Namespace"
         );
-        Err(held("AddressRefused", &message))
+        Err(not_sent("AddressRefused", &message))
     }
 
     /// Returns the receiver's host and port as they are in its URL.
@@ -202,12 +213,12 @@ impl Target {
     /// Returns whether `hosts` names the receiver's host and port. This annotation of the Destination's namespace
     /// lists, separated by commas, the receivers that may be in private networks.
     pub(super) fn is_listed(&self, hosts: Option<&String>) -> bool {
-        let usual = if self.uri.scheme_str() == Some("http") {
+        let default_port = if self.uri.scheme_str() == Some("http") {
             80
         } else {
             443
         };
-        let port = self.uri.port_u16().unwrap_or(usual);
+        let port = self.uri.port_u16().unwrap_or(default_port);
         let host = format!("{}:{port}", self.uri.host().unwrap_or_default());
         let mut hosts = hosts.into_iter().flat_map(|hosts| hosts.split(','));
         hosts.any(|listed| listed.trim().eq_ignore_ascii_case(&host))
@@ -221,31 +232,37 @@ impl Target {
         now: i64,
         style: Style<'_>,
     ) -> Result<Request<Full<Bytes>>, NotSent> {
-        let (kind, body) = self.body(digest, style)?;
-        let id = id(digest);
+        let (content_type, body) = self.body(digest, style)?;
+        let id = message_id(digest);
         let hops = digest.shown.iter().map(Item::hops).max();
         let mut request = Request::post(&self.uri)
-            .header(CONTENT_TYPE, kind)
+            .header(CONTENT_TYPE, content_type)
             .header("webhook-id", &id)
             .header(HOPS_HEADER, hops.unwrap_or_default().saturating_add(1))
             .body(Full::new(body.clone()))
-            .map_err(broken)?;
-        if let Some(sign) = self.spec.webhook.as_ref().and_then(|it| it.sign.as_ref()) {
+            .map_err(cannot_build)?;
+        if let Some(sign) = self
+            .spec
+            .webhook
+            .as_ref()
+            .and_then(|webhook| webhook.sign.as_ref())
+        {
             let outgoing = Outgoing {
                 method: &Method::POST,
                 uri: &self.uri,
                 body: &body,
-                content_type: kind.as_bytes(),
+                content_type: content_type.as_bytes(),
                 id: &id,
                 request_id: &id,
                 event: None,
                 now,
             };
-            let scheme = Descriptor::find(sign).ok_or_else(|| broken("sign names no scheme"))?;
-            let signed = scheme.sign(sign, self.secret.expose_secret().as_bytes(), &outgoing);
-            let signed = signed
-                .map_err(|why| held("SecretUnusable", &format!("spec.webhook.sign: {why}")))?;
-            for (name, value) in signed {
+            let scheme =
+                Descriptor::find(sign).ok_or_else(|| cannot_build("sign names no scheme"))?;
+            let headers = scheme.sign(sign, self.secret.expose_secret().as_bytes(), &outgoing);
+            let headers = headers
+                .map_err(|why| not_sent("SecretUnusable", &format!("spec.webhook.sign: {why}")))?;
+            for (name, value) in headers {
                 request.headers_mut().insert(name, value);
             }
         }
@@ -258,20 +275,20 @@ impl Target {
         let (spec, items) = (&self.spec, digest.shown.as_slice());
         let message = match (items, &spec.webhook, &spec.pager_duty) {
             ([item], Some(_), _) if let Some(body) = self.rules.body(item) => {
-                return Ok((JSON, body.map_err(broken)?.into()));
+                return Ok((JSON, body.map_err(cannot_build)?.into()));
             }
             (_, Some(webhook), _) => {
                 let is_list = webhook.batch.is_some();
-                let kind = if is_list {
+                let content_type = if is_list {
                     "application/cloudevents-batch+json"
                 } else {
                     "application/cloudevents+json"
                 };
                 let events = formats::cloud_events(items, is_list);
-                return Ok((kind, events.map_err(broken)?));
+                return Ok((content_type, events.map_err(cannot_build)?));
             }
             ([item], _, Some(_)) => {
-                let key = self.incident(item).unwrap_or_default();
+                let key = self.incident_key(item).unwrap_or_default();
                 let incident = (&*key, self.rules.resolves(item));
                 formats::pager_duty(item, self.secret.expose_secret(), incident)
             }
@@ -282,12 +299,12 @@ impl Target {
     }
 }
 
-fn broken(error: impl std::fmt::Display) -> NotSent {
-    held("Unreadable", &format!("the message can't be made: {error}"))
+fn cannot_build(error: impl std::fmt::Display) -> NotSent {
+    not_sent("Unreadable", &format!("the message can't be made: {error}"))
 }
 
 /// Returns the id by which the receiver recognizes a repeated message.
-fn id(digest: &Digest) -> String {
+fn message_id(digest: &Digest) -> String {
     let uids: Vec<&str> = digest
         .shown
         .iter()
@@ -295,12 +312,12 @@ fn id(digest: &Digest) -> String {
         .collect();
     match uids.as_slice() {
         [uid] => (*uid).to_owned(),
-        uids => hashed(&uids.concat()).to_string(),
+        uids => hash_to_uuid(&uids.concat()).to_string(),
     }
 }
 
 /// Returns half of a text's hash as a UUID.
-pub(super) fn hashed(text: &str) -> Uuid {
+pub(super) fn hash_to_uuid(text: &str) -> Uuid {
     let hash = Sha256::digest(text);
     let (halves, _) = hash.as_chunks::<16>();
     Uuid::from_bytes(halves.first().copied().unwrap_or_default())
@@ -308,13 +325,13 @@ pub(super) fn hashed(text: &str) -> Uuid {
 
 /// Returns the referenced value of a Secret, without the line end that `kubectl create secret --from-file` may
 /// leave behind it.
-fn value(
+fn secret_value(
     secret: &ValueRef,
     mut values: BTreeMap<String, ByteString>,
 ) -> Result<SecretString, NotSent> {
     let unusable = |why: String| {
         let message = format!("Secret {} {why}", secret.name);
-        held("SecretUnusable", &message)
+        not_sent("SecretUnusable", &message)
     };
     let value = match &secret.key {
         Some(key) => values
@@ -342,47 +359,47 @@ fn value(
 }
 
 /// Explains why a Destination can't be read.
-pub(super) fn unread(failure: &Failure) -> NotSent {
+pub(super) fn destination_read_error(failure: &Failure) -> NotSent {
     if failure.cause.code() == Some(403) {
         let message =
             "gateways may not read Destinations: install the chart with gateway.deliveries: true";
-        return held("Forbidden", message);
+        return not_sent("Forbidden", message);
     }
-    held("ReadFailed", &failure.to_string())
+    not_sent("ReadFailed", &failure.to_string())
 }
 
 /// Explains why a Secret can't be read.
-pub(super) fn no_secret(failure: &Failure, namespace: &str, secret: &ValueRef) -> NotSent {
+pub(super) fn secret_read_error(failure: &Failure, namespace: &str, secret: &ValueRef) -> NotSent {
     let name = &secret.name;
     match failure.cause.code() {
         Some(404) => {
             let message = format!("there is no Secret {namespace}/{name}: create it");
-            held("SecretMissing", &message)
+            not_sent("SecretMissing", &message)
         }
         Some(403) => {
             let message = format!(
                 "gateways may not read Secrets of {namespace}: add it to gateway.secretNamespaces of the chart"
             );
-            held("SecretForbidden", &message)
+            not_sent("SecretForbidden", &message)
         }
-        _ => held("ReadFailed", &failure.to_string()),
+        _ => not_sent("ReadFailed", &failure.to_string()),
     }
 }
 
 /// Explains why a request to a receiver of Observations got no response.
-pub(super) fn explained(error: &fetch::Error) -> NotSent {
+pub(super) fn request_error(error: &fetch::Error) -> NotSent {
     match error {
         fetch::Error::Refused { host, range } => {
             let message = format!(
                 "{host} has {range} address. Receivers must have a public address, or a private one that the annotation {DELIVER_TO} of the Namespace lists"
             );
-            held("AddressRefused", &message)
+            not_sent("AddressRefused", &message)
         }
         fetch::Error::Url(why) => {
             let message = format!(
                 "the URL {why}; only a host with a private address that the annotation {DELIVER_TO} of the Namespace lists may speak plain http"
             );
-            held("AddressRefused", &message)
+            not_sent("AddressRefused", &message)
         }
         fetch::Error::Connect { .. } => {
             let why = error.with_causes();
@@ -391,7 +408,7 @@ pub(super) fn explained(error: &fetch::Error) -> NotSent {
             } else {
                 "where network policies are enabled, networkPolicy.gatewayEgress of the chart opens the way"
             };
-            held("Unreachable", &format!("{why}; {hint}"))
+            not_sent("Unreachable", &format!("{why}; {hint}"))
         }
         fetch::Error::Resolve { .. }
         | fetch::Error::Trust(_)
@@ -399,7 +416,7 @@ pub(super) fn explained(error: &fetch::Error) -> NotSent {
         | fetch::Error::Status { .. }
         | fetch::Error::Redirect { .. }
         | fetch::Error::TooLarge { .. }
-        | fetch::Error::Timeout { .. } => held("Unreachable", &error.with_causes()),
+        | fetch::Error::Timeout { .. } => not_sent("Unreachable", &error.with_causes()),
     }
 }
 
@@ -421,7 +438,7 @@ mod tests {
     #[test]
     fn a_secret_that_can_not_be_used_says_what_to_do() {
         let slack = || json!({ "slack": { "secretRef": { "name": "chat" } } });
-        for (values, said) in [
+        for (values, message) in [
             (&[][..], "has 0 keys"),
             (
                 &[("a", "https://a.test/"), ("b", "x")],
@@ -434,15 +451,15 @@ mod tests {
         ] {
             let error = target(slack(), values).err().unwrap();
             assert!(
-                error.contains(said) && error.contains("Secret chat"),
+                error.contains(message) && error.contains("Secret chat"),
                 "{error}"
             );
         }
         let usable = target(slack(), &[("a", "https://a.test:8443/secret\n")])
             .ok()
             .unwrap();
-        let told = usable.redacted("Cannot POST /secret");
-        assert_eq!(told, "Cannot POST …");
+        let redacted = usable.redacted("Cannot POST /secret");
+        assert_eq!(redacted, "Cannot POST …");
         assert_eq!(usable.host(), "a.test:8443");
     }
 
@@ -466,22 +483,22 @@ mod tests {
 
     #[test]
     fn an_integration_key_goes_to_pager_duty_alone() {
-        for (url, is_right) in [
+        for (url, is_allowed) in [
             ("https://events.eu.pagerduty.com/v2/enqueue", true),
             ("https://pagerduty.com.a.test/", false),
             ("https://a.test/?events.pagerduty.com", false),
         ] {
             let pager = json!({ "secretRef": { "name": "pager" }, "url": url });
             let target = target(json!({ "pagerDuty": pager }), &[("key", "R0")]);
-            let checked = target.ok().unwrap().check_pager();
-            assert_eq!(checked.is_ok(), is_right, "{url}");
+            let checked = target.ok().unwrap().check_pager_host();
+            assert_eq!(checked.is_ok(), is_allowed, "{url}");
         }
         let kind = |kind: &str| Secret {
             type_: Some(kind.to_owned()),
             ..Secret::default()
         };
-        assert!(check_kind(&kind("Opaque")).is_ok());
-        assert!(check_kind(&kind("kubernetes.io/tls")).is_err());
+        assert!(check_secret_type(&kind("Opaque")).is_ok());
+        assert!(check_secret_type(&kind("kubernetes.io/tls")).is_err());
     }
 
     #[test]
@@ -496,7 +513,7 @@ mod tests {
                 "category": "operations", "detectedAt": "2026-01-01T00:00:00Z",
             } });
             let item = Item::read(object.to_string().into()).unwrap();
-            target.incident(&item).unwrap()
+            target.incident_key(&item).unwrap()
         };
         let long = "x".repeat(254);
         assert_eq!(incident(&long, "1"), format!("{long}1"));

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 const HIDDEN: &str = "…";
 
 /// Names of fields whose texts are no secrets, in the `spec` and the labels of an object.
-const OPEN: [&str; 16] = [
+const PUBLIC_FIELDS: [&str; 16] = [
     "concurrencyPolicy",
     "cpu",
     "image",
@@ -71,20 +71,23 @@ fn redact_at(path: &str, value: &Value) -> String {
 }
 
 /// Returns a value as people see it, given the names of the field that has it and of the one around that.
-fn redact_value(value: &Value, (around, name): (&str, &str)) -> String {
+fn redact_value(value: &Value, (parent, name): (&str, &str)) -> String {
     match value {
-        Value::String(_) if around != "labels" && !OPEN.contains(&name) => HIDDEN.to_owned(),
+        Value::String(_) if parent != "labels" && !PUBLIC_FIELDS.contains(&name) => {
+            HIDDEN.to_owned()
+        }
         Value::Array(items) => {
             let items: Vec<String> = items
                 .iter()
-                .map(|it| redact_value(it, (around, name)))
+                .map(|inner| redact_value(inner, (parent, name)))
                 .collect();
             format!("[{}]", items.join(","))
         }
         Value::Object(fields) => {
             let fields = fields.iter();
-            let fields = fields
-                .map(|(field, it)| format!("{}:{}", json!(field), redact_value(it, (name, field))));
+            let fields = fields.map(|(field, inner)| {
+                format!("{}:{}", json!(field), redact_value(inner, (name, field)))
+            });
             format!("{{{}}}", fields.collect::<Vec<_>>().join(","))
         }
         plain @ (Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_)) => {
@@ -105,15 +108,17 @@ pub fn annotation(uid: &str, changes: &[FieldChange]) -> Option<String> {
 /// are lost, because the changed object has no annotation of this remediation.
 #[must_use]
 pub fn restore(uid: &str, stored: Vec<FieldChange>, object: &Value) -> Option<Vec<FieldChange>> {
-    let hides = |one: &FieldChange| is_hidden(one.before.as_ref()) || is_hidden(one.after.as_ref());
-    if !stored.iter().any(hides) {
+    let has_hidden = |change: &FieldChange| {
+        is_hidden(change.before.as_ref()) || is_hidden(change.after.as_ref())
+    };
+    if !stored.iter().any(has_hidden) {
         return Some(stored);
     }
-    let kept = object
+    let former_values = object
         .pointer("/metadata/annotations")?
         .get(FORMER_VALUES)?;
-    let kept: Value = serde_json::from_str(kept.as_str()?).ok()?;
-    serde_json::from_value(kept.get(uid)?.clone()).ok()
+    let former_values: Value = serde_json::from_str(former_values.as_str()?).ok()?;
+    serde_json::from_value(former_values.get(uid)?.clone()).ok()
 }
 
 #[cfg(test)]
@@ -187,8 +192,8 @@ mod tests {
         assert_eq!(annotation("u", &open), None);
         assert_eq!(restore("u", open.clone(), &json!({})), Some(open));
         let secret = vec![change("/data/a", json!("hunter2"), json!("b"))];
-        let kept = annotation("u", &secret).unwrap();
-        let object = json!({ "metadata": { "annotations": { FORMER_VALUES: kept } } });
+        let former_values = annotation("u", &secret).unwrap();
+        let object = json!({ "metadata": { "annotations": { FORMER_VALUES: former_values } } });
         assert_eq!(restore("u", redact(&secret), &object), Some(secret.clone()));
         assert_eq!(restore("other", redact(&secret), &object), None);
         assert_eq!(restore("u", redact(&secret), &json!({})), None);

@@ -9,7 +9,7 @@ use crate::Refusal;
 
 /// Shortest time for which a finished Job is kept, in seconds. While it exists, no other core can start it again for
 /// an Observation that is still young enough.
-const KEEP_FOR: u64 = 24 * 3_600;
+const MIN_TTL_SECONDS: u64 = 24 * 3_600;
 
 /// Command lines of a container, in which the kubelet replaces `$(NAME)`.
 const COMMANDS: [&str; 7] = [
@@ -41,12 +41,14 @@ pub fn job(
     labels.insert(RULE_LABEL.to_owned(), rule.into());
     annotations.insert(OBSERVATION.to_owned(), observation.into());
     let mut spec = part("/spec");
-    let kept = spec.get("ttlSecondsAfterFinished").and_then(Value::as_u64);
+    let ttl = spec.get("ttlSecondsAfterFinished").and_then(Value::as_u64);
     spec.insert(
         "ttlSecondsAfterFinished".to_owned(),
-        kept.unwrap_or_default().max(KEEP_FOR).into(),
+        ttl.unwrap_or_default().max(MIN_TTL_SECONDS).into(),
     );
-    let pod = spec.get_mut("template").and_then(|it| it.get_mut("spec"));
+    let pod = spec
+        .get_mut("template")
+        .and_then(|pod_template| pod_template.get_mut("spec"));
     let pod = pod.and_then(Value::as_object_mut).into_iter();
     let lists = pod.flat_map(|pod| pod.iter_mut());
     let lists =
@@ -72,8 +74,8 @@ pub fn job(
 /// Returns how many Pods of a Job have to succeed.
 #[must_use]
 pub fn completions(job: &Value) -> u64 {
-    let wanted = job.pointer("/spec/completions").and_then(Value::as_u64);
-    wanted.unwrap_or(1)
+    let completions = job.pointer("/spec/completions").and_then(Value::as_u64);
+    completions.unwrap_or(1)
 }
 
 /// Returns the first variable that stands in a script of a container's command lines: in a part with white space, or in
@@ -84,16 +86,16 @@ fn variable_in_script<'v>(
 ) -> Option<&'v str> {
     let parts = COMMANDS.iter();
     let parts = parts.filter_map(|path| container.pointer(path)?.as_array());
-    let mut before = "";
+    let mut previous = "";
     for part in parts.flatten().filter_map(Value::as_str) {
         let is_script = part.contains(char::is_whitespace)
-            || before.starts_with('-') && !before.starts_with("--") && before.ends_with('c');
+            || previous.starts_with('-') && !previous.starts_with("--") && previous.ends_with('c');
         let mut names = variables.keys();
-        let found = names.find(|name| part.contains(&format!("$({name})")));
-        if let Some(name) = found.filter(|_| is_script) {
+        let used = names.find(|name| part.contains(&format!("$({name})")));
+        if let Some(name) = used.filter(|_| is_script) {
             return Some(name);
         }
-        before = part;
+        previous = part;
     }
     None
 }
@@ -108,8 +110,8 @@ fn add_variables(container: &mut Value, variables: &BTreeMap<String, String>) {
     let Some(env) = env.as_array_mut() else {
         return;
     };
-    env.retain(|one| {
-        let name = one.get("name").and_then(Value::as_str);
+    env.retain(|entry| {
+        let name = entry.get("name").and_then(Value::as_str);
         !name.is_some_and(|name| variables.contains_key(name))
     });
     // The kubelet would replace `$(DB_PASSWORD)` in a sender's text by the password.
@@ -185,7 +187,7 @@ mod tests {
             job["spec"]["template"]["spec"]["containers"][0]["env"],
             expected
         );
-        assert_eq!(job["spec"]["ttlSecondsAfterFinished"], KEEP_FOR);
+        assert_eq!(job["spec"]["ttlSecondsAfterFinished"], MIN_TTL_SECONDS);
         let labels = json!({ "team": "a", "zen.io/rule": "scan" });
         assert_eq!(job["metadata"]["labels"], labels);
         assert_eq!(

@@ -11,13 +11,13 @@ use api::{
 };
 
 /// Maximum number of levels of nested fields in a remediation's patch.
-const DEPTH: usize = 64;
+const MAX_DEPTH: usize = 64;
 
 /// Annotation of the Pod template that `kubectl rollout restart` sets, too.
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
 /// Length of the digest of a remediation's plan, in hexadecimal digits: 128 bits.
-const DIGITS: usize = 32;
+const DIGEST_DIGITS: usize = 32;
 
 /// Returns the merge patch that a remediation's action stands for; `None`: the object is to be deleted.
 ///
@@ -32,9 +32,9 @@ pub fn patch(remediation: &ZenAgentRemediation) -> Result<Option<Value>, Refusal
         return Ok(None);
     }
     // The same text whenever it is planned, so that the plan stays the same.
-    let made = remediation.metadata.creation_timestamp.as_ref();
-    let made = made.map(|at| at.0.to_string()).unwrap_or_default();
-    let annotations = json!({ "annotations": { RESTARTED_AT: made } });
+    let created_at = remediation.metadata.creation_timestamp.as_ref();
+    let created_at = created_at.map(|at| at.0.to_string()).unwrap_or_default();
+    let annotations = json!({ "annotations": { RESTARTED_AT: created_at } });
     Ok(Some(
         json!({ "spec": { "template": { "metadata": annotations } } }),
     ))
@@ -75,10 +75,10 @@ fn check_metadata(meta: &Map<String, Value>) -> Result<(), String> {
                 "must have an object as metadata.{field}: to remove one, set it to null by its name"
             ));
         };
-        let mut wrong = values
+        let mut non_strings = values
             .iter()
-            .filter(|(_, it)| !it.is_string() && !it.is_null());
-        if let Some((name, _)) = wrong.next() {
+            .filter(|(_, value)| !value.is_string() && !value.is_null());
+        if let Some((name, _)) = non_strings.next() {
             return Err(format!(
                 "sets metadata.{field}.{name} to a value that is no text: put it in quotes"
             ));
@@ -109,8 +109,8 @@ pub fn check_restartable(object: &Value, title: &str) -> Result<(), Refusal> {
 /// The changes are too many or too large for a status, or the patch has too many levels of nested fields.
 pub fn changes(patch: &Value, before: &Value, after: &Value) -> Result<Vec<FieldChange>, Refusal> {
     let mut paths = Vec::new();
-    if !collect_changed_paths(patch, Some(before), "", DEPTH, &mut paths) {
-        let why = format!("spec.action.patch sets fields deeper than {DEPTH} levels");
+    if !collect_changed_paths(patch, Some(before), "", MAX_DEPTH, &mut paths) {
+        let why = format!("spec.action.patch sets fields deeper than {MAX_DEPTH} levels");
         return Err(Refusal::new("PlanTooLarge", why));
     }
     let text = |object: &Value, path: &str| object.pointer(path).map(Value::to_string);
@@ -119,11 +119,13 @@ pub fn changes(patch: &Value, before: &Value, after: &Value) -> Result<Vec<Field
         after: text(after, &path),
         path,
     });
-    let changes: Vec<FieldChange> = changes.filter(|one| one.before != one.after).collect();
+    let changes: Vec<FieldChange> = changes
+        .filter(|change| change.before != change.after)
+        .collect();
     let length = |text: &Option<String>| text.as_ref().map_or(0, String::len);
     let bytes: usize = changes
         .iter()
-        .map(|one| one.path.len() + length(&one.before) + length(&one.after))
+        .map(|change| change.path.len() + length(&change.before) + length(&change.after))
         .sum();
     if changes.len() > CHANGES || bytes > PATCH {
         let why = format!(
@@ -141,21 +143,21 @@ fn collect_changed_paths(
     current: Option<&Value>,
     path: &str,
     depth: usize,
-    found: &mut Vec<String>,
+    paths: &mut Vec<String>,
 ) -> bool {
     let fields = patch.as_object().into_iter().flatten();
     for (name, value) in fields {
         let path = format!("{path}/{}", name.replace('~', "~0").replace('/', "~1"));
-        let below = current.and_then(|current| current.get(name));
+        let child = current.and_then(|current| current.get(name));
         // An undo removes an added object as a whole, since the API server often refuses its empty remains.
         // Annotations and labels may be added by others as well.
-        let is_new = below.is_none() && !path.contains("/metadata");
-        let goes_on = value.as_object().is_some_and(|fields| !fields.is_empty())
-            && below.is_none_or(Value::is_object)
+        let is_new = child.is_none() && !path.contains("/metadata");
+        let descends = value.as_object().is_some_and(|fields| !fields.is_empty())
+            && child.is_none_or(Value::is_object)
             && !is_new;
-        if !goes_on {
-            found.push(path);
-        } else if depth == 0 || !collect_changed_paths(value, below, &path, depth - 1, found) {
+        if !descends {
+            paths.push(path);
+        } else if depth == 0 || !collect_changed_paths(value, child, &path, depth - 1, paths) {
             return false;
         }
     }
@@ -168,10 +170,10 @@ fn collect_changed_paths(
 #[must_use]
 pub fn digest(key: Option<&str>, uid: &str, action: &Action, changes: &[FieldChange]) -> String {
     let changes = key.map(|_| changes);
-    let what = json!([key, uid, action.delete.is_some(), changes]).to_string();
-    let digest = Sha256::digest(what.as_bytes());
+    let input = json!([key, uid, action.delete.is_some(), changes]).to_string();
+    let digest = Sha256::digest(input.as_bytes());
     let mut digits: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
-    digits.truncate(DIGITS);
+    digits.truncate(DIGEST_DIGITS);
     digits
 }
 
@@ -254,17 +256,21 @@ pub fn plan_undo(changes: &[FieldChange], object: &Value) -> UndoPlan {
         patch: json!({}),
         others: Vec::new(),
     };
-    let value = |text: &Option<String>| -> Option<Value> {
+    let parse = |text: &Option<String>| -> Option<Value> {
         let text = text.as_ref()?;
         serde_json::from_str(text).ok()
     };
     for change in changes {
-        let (before, after) = (value(&change.before), value(&change.after));
-        let now = object.pointer(&change.path);
-        if now == after.as_ref() {
+        let (before, after) = (parse(&change.before), parse(&change.after));
+        let current = object.pointer(&change.path);
+        if current == after.as_ref() {
             let before = before.unwrap_or_default();
-            set_at_pointer(&mut undo.patch, &change.path, replacing_patch(before, now));
-        } else if now != before.as_ref() {
+            set_at_pointer(
+                &mut undo.patch,
+                &change.path,
+                replacing_patch(before, current),
+            );
+        } else if current != before.as_ref() {
             undo.others.push(change.path.clone());
         }
     }
@@ -284,18 +290,18 @@ fn replacing_patch(mut value: Value, current: Option<&Value>) -> Value {
 
 /// Sets a value at a JSON pointer in `object`, and creates the objects around the value that are missing.
 fn set_at_pointer(object: &mut Value, path: &str, value: Value) {
-    let mut place = object;
+    let mut node = object;
     for name in path.split('/').skip(1) {
-        if !place.is_object() {
-            *place = json!({});
+        if !node.is_object() {
+            *node = json!({});
         }
-        let Some(fields) = place.as_object_mut() else {
+        let Some(fields) = node.as_object_mut() else {
             return;
         };
         let name = name.replace("~1", "/").replace("~0", "~");
-        place = fields.entry(name).or_insert(Value::Null);
+        node = fields.entry(name).or_insert(Value::Null);
     }
-    *place = value;
+    *node = value;
 }
 
 #[cfg(test)]
@@ -385,7 +391,7 @@ mod tests {
             digest(Some("key"), uid, action, changes)
         };
         let plan = digest("u", &action, &change("5"));
-        assert_eq!(plan.len(), DIGITS);
+        assert_eq!(plan.len(), DIGEST_DIGITS);
         assert_eq!(plan, digest("u", &action, &change("5")));
         assert_ne!(plan, digest("u", &action, &change("6")));
         assert_ne!(plan, digest("v", &action, &change("5")));

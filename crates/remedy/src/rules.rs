@@ -17,25 +17,25 @@ use serde_json::Map;
 use crate::steps::time;
 
 /// After a remediation has ended, its `RemediationRule` creates no other one for the same target for this long.
-const PAUSE: Duration = Duration::from_mins(10);
+const COOLDOWN: Duration = Duration::from_mins(10);
 
 /// Maximum number of unfinished remediations of one `RemediationRule`.
-const UNFINISHED: usize = 20;
+const MAX_UNFINISHED: usize = 20;
 
 /// Period in which a `RemediationRule` changes the same object at most once without a person's approval.
-const ONCE_IN: Duration = Duration::from_hours(24);
+const ONCE_PER_OBJECT: Duration = Duration::from_hours(24);
 
 /// Period in which at most `perHour` remediations of a `RemediationRule` begin without a person's approval.
 const HOUR: Duration = Duration::from_hours(1);
 
 /// Longest part of a wrong name that a message shows, in characters.
-const SHOWN: usize = 100;
+const MAX_NAME_SHOWN: usize = 100;
 
 /// Largest value of a Job's variable, in bytes. Linux starts no program with one of 128 KiB or more.
-const VARIABLE: usize = 64 * 1_024;
+const MAX_VARIABLE_BYTES: usize = 64 * 1_024;
 
 /// Largest `details` of an Observation that a remediation copies, in bytes. Larger ones are left out.
-const DETAILS: usize = 16 * 1_024;
+const MAX_DETAILS_BYTES: usize = 16 * 1_024;
 
 /// Compiled CEL expressions of a `RemediationRule`.
 #[derive(Clone, Debug)]
@@ -78,8 +78,11 @@ impl Rule {
     ///
     /// # Errors
     /// An expression fails, or gives what no container can have as a variable.
-    pub fn variables(&self, about: &ObservationSpec) -> Result<BTreeMap<String, String>, String> {
-        let inputs = event(about);
+    pub fn variables(
+        &self,
+        observation: &ObservationSpec,
+    ) -> Result<BTreeMap<String, String>, String> {
+        let inputs = event(observation);
         let mut variables = BTreeMap::new();
         for (name, program) in &self.env {
             let value = program.evaluate(&inputs, &mut Budget::default());
@@ -88,7 +91,7 @@ impl Rule {
                 continue;
             }
             let text = cel::plain(&value)
-                .filter(|text| text.len() <= VARIABLE && !text.contains('\0'))
+                .filter(|text| text.len() <= MAX_VARIABLE_BYTES && !text.contains('\0'))
                 .ok_or_else(|| {
                     let kind = value.type_name();
                     format!("action.run.env.{name} gave a {kind}, and no text of at most 64 KiB")
@@ -111,10 +114,10 @@ impl Rule {
         about: &ObservationSpec,
         is_cluster_wide: bool,
     ) -> Result<Option<Target>, String> {
-        let wanted = rule.spec.matches.event_type.as_ref();
+        let event_type = rule.spec.matches.event_type.as_ref();
         // Without an event type, the end of an alert would match like its beginning.
         let is_wanted =
-            wanted.map_or_else(|| about.ended != Some(true), |it| *it == about.event_type);
+            event_type.map_or_else(|| about.ended != Some(true), |it| *it == about.event_type);
         if !is_wanted {
             return Ok(None);
         }
@@ -140,9 +143,9 @@ impl Rule {
         }
         let target = &rule.spec.target;
         let resource = about.resource.clone().unwrap_or_default();
-        let given = target.name.as_ref().and_then(|name| name.value.clone());
-        let name = match (given, &self.name) {
-            (Some(given), _) => given,
+        let fixed_name = target.name.as_ref().and_then(|name| name.value.clone());
+        let name = match (fixed_name, &self.name) {
+            (Some(fixed_name), _) => fixed_name,
             (None, Some(program)) => {
                 let value = evaluate("target.name", program)?;
                 cel::plain(&value).unwrap_or_default()
@@ -157,14 +160,14 @@ impl Rule {
         };
         // It becomes a part of a URL.
         if !names::is_subdomain(&name) {
-            let shown: String = name.chars().take(SHOWN).collect();
+            let shown: String = name.chars().take(MAX_NAME_SHOWN).collect();
             return Err(format!("{shown:?} is no name of an object"));
         }
-        let home = rule.metadata.namespace.as_ref();
-        let namespace = resource.namespace.or_else(|| home.cloned());
+        let rule_namespace = rule.metadata.namespace.as_ref();
+        let namespace = resource.namespace.or_else(|| rule_namespace.cloned());
         let is_allowed = match target.namespaces.as_slice() {
             _ if is_cluster_wide => true,
-            [] => namespace.as_ref() == home,
+            [] => namespace.as_ref() == rule_namespace,
             listed => namespace.as_ref().is_some_and(|it| listed.contains(it)),
         };
         if !is_allowed {
@@ -177,7 +180,7 @@ impl Rule {
             api_version: target.api_version.clone(),
             kind: target.kind.clone(),
             name,
-            namespace: namespace.filter(|it| !is_cluster_wide && Some(it) != home),
+            namespace: namespace.filter(|it| !is_cluster_wide && Some(it) != rule_namespace),
         }))
     }
 }
@@ -188,14 +191,14 @@ pub fn remediation(
     name: &str,
     rule: &RemediationRule,
     target: Target,
-    about: &ObservationSpec,
+    observation: &ObservationSpec,
 ) -> ZenAgentRemediation {
-    let mut event = serde_json::to_value(about).unwrap_or_default();
+    let mut event = serde_json::to_value(observation).unwrap_or_default();
     let event = event.as_object_mut().map(std::mem::take);
     let mut event: Map<String, serde_json::Value> = event.unwrap_or_default();
     if event
         .get("details")
-        .is_some_and(|details| details.to_string().len() > DETAILS)
+        .is_some_and(|details| details.to_string().len() > MAX_DETAILS_BYTES)
     {
         event.remove("details");
     }
@@ -207,9 +210,12 @@ pub fn remediation(
         rule: Some(made_by(rule)),
         event,
     };
-    let mut made = ZenAgentRemediation::new(name, spec);
-    made.metadata.namespace.clone_from(&rule.metadata.namespace);
-    made
+    let mut remediation = ZenAgentRemediation::new(name, spec);
+    remediation
+        .metadata
+        .namespace
+        .clone_from(&rule.metadata.namespace);
+    remediation
 }
 
 fn made_by(rule: &RemediationRule) -> MadeBy {
@@ -226,7 +232,7 @@ fn made_by_rule<'a>(
     uid: Option<&String>,
     all: impl Iterator<Item = &'a ZenAgentRemediation>,
 ) -> impl Iterator<Item = &'a ZenAgentRemediation> {
-    all.filter(move |one| one.spec.rule.as_ref().map(|rule| &rule.uid) == uid)
+    all.filter(move |remediation| remediation.spec.rule.as_ref().map(|rule| &rule.uid) == uid)
 }
 
 /// Returns whether a rule may create another remediation for this target.
@@ -238,21 +244,21 @@ pub fn has_room<'a>(
     now: Millis,
 ) -> bool {
     let mut unfinished = 0;
-    for one in made_by_rule(rule.metadata.uid.as_ref(), all) {
-        let status = one.status.as_ref();
+    for remediation in made_by_rule(rule.metadata.uid.as_ref(), all) {
+        let status = remediation.status.as_ref();
         let phase = status.and_then(|status| status.phase);
         let is_open = matches!(phase, None | Some(Phase::Proposed | Phase::Running));
-        let ended = time(status.and_then(|status| status.ended_at.as_ref()));
-        let is_recent = ended.is_some_and(|ended| ended.plus(PAUSE) > now);
-        if one.spec.target == *target && (is_open || is_recent) {
+        let ended_at = time(status.and_then(|status| status.ended_at.as_ref()));
+        let is_recent = ended_at.is_some_and(|ended_at| ended_at.plus(COOLDOWN) > now);
+        if remediation.spec.target == *target && (is_open || is_recent) {
             return false;
         }
         // Those that end before they begin, since their target is gone, would have no limit.
-        let is_vain = ended.is_some_and(|ended| ended.plus(HOUR) > now)
+        let never_began = ended_at.is_some_and(|ended_at| ended_at.plus(HOUR) > now)
             && status.is_some_and(|status| status.began_at.is_none());
-        unfinished += usize::from(is_open || is_vain);
+        unfinished += usize::from(is_open || never_began);
     }
-    unfinished < UNFINISHED
+    unfinished < MAX_UNFINISHED
 }
 
 /// Checks whether a remediation may begin without a person's approval, according to the current state of its rule.
@@ -287,13 +293,13 @@ pub fn check_automatic_approval<'a>(
     let is_same = |other: &ZenAgentRemediation| {
         other.spec.target == one.spec.target || uid(other).is_some_and(|it| Some(it) == uid(one))
     };
-    if begun(ONCE_IN, &is_same) > 0 {
+    if begun(ONCE_PER_OBJECT, &is_same) > 0 {
         let why = "the rule has changed this object within 24 hours";
         return Err(("LimitReached", why.to_owned()));
     }
-    let most = rule.spec.per_hour;
-    if begun(HOUR, &|_| true) >= usize::try_from(most).unwrap_or(usize::MAX) {
-        let why = format!("{most} remediations of the rule have begun within an hour");
+    let per_hour = rule.spec.per_hour;
+    if begun(HOUR, &|_| true) >= usize::try_from(per_hour).unwrap_or(usize::MAX) {
+        let why = format!("{per_hour} remediations of the rule have begun within an hour");
         return Err(("LimitReached", why));
     }
     Ok(())

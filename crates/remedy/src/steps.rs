@@ -12,10 +12,10 @@ use api::{
 use base::Millis;
 
 /// How long a remediation waits for somebody to approve or deny it.
-const EXPIRES: Duration = Duration::from_hours(24);
+const EXPIRES_AFTER: Duration = Duration::from_hours(24);
 
 /// How long after its proposal an approved change may begin. So an approval in the last moment leaves it 24 hours.
-const BEGINS: Duration = Duration::from_hours(48);
+const BEGIN_WITHIN: Duration = Duration::from_hours(48);
 
 /// How long a remediation is kept after its end.
 const KEEP_FOR: Duration = Duration::from_hours(7 * 24);
@@ -48,28 +48,30 @@ pub enum Step {
 /// Returns the next step of a remediation.
 #[must_use]
 pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
-    let nothing = RemediationStatus::default();
-    let status = remediation.status.as_ref().unwrap_or(&nothing);
+    let empty = RemediationStatus::default();
+    let status = remediation.status.as_ref().unwrap_or(&empty);
     let approval = remediation.spec.approval.as_ref();
-    let is_new = status.observed_generation != remediation.metadata.generation;
-    let decision = approval.filter(|_| is_new).map(|one| one.decision);
-    let by = |at: Option<&String>, after: Duration, step: Step| {
+    let is_spec_new = status.observed_generation != remediation.metadata.generation;
+    let decision = approval.filter(|_| is_spec_new).map(|one| one.decision);
+    let step_after = |at: Option<&String>, after: Duration, step: Step| {
         let at = time(at).unwrap_or(now);
         let due = at.plus(after);
         if due <= now { step } else { Step::Wait(due) }
     };
-    let made = remediation.metadata.creation_timestamp.as_ref();
-    let made = made.map_or(now, |at| Millis(at.0.as_millisecond()));
-    let is_over = |at: Millis| at.plus(EXPIRES) <= now;
-    let is_old = |at: Option<&String>| time(at).is_some_and(is_over);
+    let created_at = remediation.metadata.creation_timestamp.as_ref();
+    let created_at = created_at.map_or(now, |at| Millis(at.0.as_millisecond()));
+    let is_expired = |at: Millis| at.plus(EXPIRES_AFTER) <= now;
+    let has_expired = |at: Option<&String>| time(at).is_some_and(is_expired);
     match (status.phase, decision) {
         // Nobody watches what a rule has made, and people are told of what fails.
-        (None, _) if is_over(made) && remediation.spec.rule.is_some() => Step::End(Phase::Failed),
-        (None, _) if is_over(made) => Step::End(Phase::Expired),
+        (None, _) if is_expired(created_at) && remediation.spec.rule.is_some() => {
+            Step::End(Phase::Failed)
+        }
+        (None, _) if is_expired(created_at) => Step::End(Phase::Expired),
         (None, _) => Step::Propose,
         (Some(Phase::Proposed), Some(Decision::Approve)) => {
             let proposed = time(status.proposed_at.as_ref());
-            if proposed.is_some_and(|at| at.plus(BEGINS) <= now) {
+            if proposed.is_some_and(|at| at.plus(BEGIN_WITHIN) <= now) {
                 Step::End(Phase::Failed)
             } else {
                 Step::Begin
@@ -77,21 +79,21 @@ pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
         }
         (Some(Phase::Proposed), Some(Decision::Deny)) => Step::End(Phase::Denied),
         (Some(Phase::Proposed), None)
-            if is_by_rule(status) && !is_old(status.proposed_at.as_ref()) =>
+            if awaits_rule(status) && !has_expired(status.proposed_at.as_ref()) =>
         {
             Step::AskRule
         }
         (Some(Phase::Proposed), Some(Decision::Undo) | None) => {
             // While its rule has yet to decide, nobody is asked. People are told of what fails.
-            let phase = if is_by_rule(status) {
+            let phase = if awaits_rule(status) {
                 Phase::Failed
             } else {
                 Phase::Expired
             };
-            by(status.proposed_at.as_ref(), EXPIRES, Step::End(phase))
+            step_after(status.proposed_at.as_ref(), EXPIRES_AFTER, Step::End(phase))
         }
         (Some(Phase::Running), _) if status.changed_at.is_none() => {
-            if is_old(status.began_at.as_ref()) {
+            if has_expired(status.began_at.as_ref()) {
                 Step::End(Phase::Failed)
             } else {
                 Step::Change
@@ -99,14 +101,14 @@ pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
         }
         (Some(Phase::Running), _) => Step::Verify,
         (Some(Phase::Succeeded | Phase::Failed), Some(Decision::Undo)) => Step::Undo,
-        (Some(_), _) => by(status.ended_at.as_ref(), KEEP_FOR, Step::Remove),
+        (Some(_), _) => step_after(status.ended_at.as_ref(), KEEP_FOR, Step::Remove),
     }
 }
 
 /// Reason of the condition `Ready` while the rule has yet to say whether a person must approve the remediation.
 pub const BY_RULE: &str = "ByRule";
 
-fn is_by_rule(status: &RemediationStatus) -> bool {
+fn awaits_rule(status: &RemediationStatus) -> bool {
     let mut conditions = status.conditions.iter();
     conditions.any(|ready| ready.reason == BY_RULE)
 }
@@ -114,8 +116,8 @@ fn is_by_rule(status: &RemediationStatus) -> bool {
 /// Returns the reason in the condition of a remediation that can't go on yet. That is `reason`, unless the rule has
 /// yet to decide: then it stays `ByRule`, since otherwise the rule wouldn't be asked again.
 #[must_use]
-pub fn reason_to_wait(one: &ZenAgentRemediation, reason: &'static str) -> &'static str {
-    if one.status.as_ref().is_some_and(is_by_rule) {
+pub fn reason_to_wait(remediation: &ZenAgentRemediation, reason: &'static str) -> &'static str {
+    if remediation.status.as_ref().is_some_and(awaits_rule) {
         BY_RULE
     } else {
         reason
@@ -125,10 +127,10 @@ pub fn reason_to_wait(one: &ZenAgentRemediation, reason: &'static str) -> &'stat
 /// Returns why a remediation ends in this phase without a change of its target. If something was missing, such as a
 /// right, that includes the last message about it, which may be the YAML that grants the right.
 #[must_use]
-pub fn why_ended(one: &ZenAgentRemediation, phase: Phase) -> String {
-    let status = one.status.as_ref();
-    let was_shown = status.is_some_and(|it| it.phase.is_some() && !is_by_rule(it));
-    match (phase, &one.spec.approval) {
+pub fn why_ended(remediation: &ZenAgentRemediation, phase: Phase) -> String {
+    let status = remediation.status.as_ref();
+    let was_shown = status.is_some_and(|it| it.phase.is_some() && !awaits_rule(it));
+    match (phase, &remediation.spec.approval) {
         (Phase::Denied, Some(approval)) => return format!("{} has denied it", approval.by),
         (Phase::Expired, _) if was_shown => {
             return "nobody has approved it within 24 hours".to_owned();
@@ -148,8 +150,8 @@ pub fn why_ended(one: &ZenAgentRemediation, phase: Phase) -> String {
 /// Returns whether one of the `others`, which are remediations, is changing the object with this UID.
 #[must_use]
 pub fn is_busy<'a>(uid: &str, mut others: impl Iterator<Item = &'a ZenAgentRemediation>) -> bool {
-    others.any(|one| {
-        let status = one.status.as_ref();
+    others.any(|other| {
+        let status = other.status.as_ref();
         status.is_some_and(|status| {
             status.phase == Some(Phase::Running) && status.target_uid.as_deref() == Some(uid)
         })
@@ -195,7 +197,7 @@ mod tests {
     #[test]
     fn a_decision_is_carried_out_once_and_in_its_phase() {
         let proposed = json!({ "phase": "Proposed", "proposedAt": "2026-01-01T00:00:00Z" });
-        let waits = Step::Wait(NOW.plus(EXPIRES));
+        let waits = Step::Wait(NOW.plus(EXPIRES_AFTER));
         assert_eq!(step(json!({}), Some("Approve")), Step::Propose);
         assert_eq!(step(proposed.clone(), None), waits);
         assert_eq!(step(proposed.clone(), Some("Approve")), Step::Begin);

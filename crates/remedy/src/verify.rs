@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 
 /// Maximum number of JSON values of a Kubernetes object that a remediation's `verify` expression can read. An
 /// object has 1.5 MiB at most.
-const VALUES: usize = 1_000_000;
+const MAX_VALUES: usize = 1_000_000;
 
 /// Compiles the CEL expression that checks whether a remediation has helped.
 ///
@@ -22,7 +22,7 @@ pub fn compile(verify: &Verify) -> Result<Program, cel::SyntaxError> {
 /// # Errors
 /// The object can't be read, or the expression fails or gives neither true nor false.
 pub fn holds(program: &Program, object: &Json) -> Result<bool, String> {
-    let object = cel::from_json(&object.to_string(), DEPTH, VALUES)
+    let object = cel::from_json(&object.to_string(), DEPTH, MAX_VALUES)
         .map_err(|error| format!("the object can't be read: {error}"))?;
     let mut inputs = Inputs::default();
     inputs.set(Variable::Object, object);
@@ -45,16 +45,16 @@ pub fn is_rolled_out(object: &Json) -> bool {
         return false;
     }
     // A DaemonSet counts nodes, the others replicas.
-    if let Some(wanted) = number("/status/desiredNumberScheduled") {
-        return status("updatedNumberScheduled") >= wanted && status("numberAvailable") >= wanted;
+    if let Some(desired) = number("/status/desiredNumberScheduled") {
+        return status("updatedNumberScheduled") >= desired && status("numberAvailable") >= desired;
     }
-    let wanted = number("/spec/replicas").unwrap_or(1);
+    let desired = number("/spec/replicas").unwrap_or(1);
     // So many Pods of a StatefulSet keep the old template.
-    let kept = number("/spec/updateStrategy/rollingUpdate/partition").unwrap_or(0);
-    let kept = kept.min(wanted);
-    status("updatedReplicas") >= wanted - kept
-        && status("replicas") - status("updatedReplicas") <= kept
-        && status("availableReplicas") >= wanted
+    let partition = number("/spec/updateStrategy/rollingUpdate/partition").unwrap_or(0);
+    let partition = partition.min(desired);
+    status("updatedReplicas") >= desired - partition
+        && status("replicas") - status("updatedReplicas") <= partition
+        && status("availableReplicas") >= desired
 }
 
 #[cfg(test)]
@@ -65,17 +65,21 @@ mod tests {
 
     #[test]
     fn an_expression_reads_the_object() {
-        let of = |text: &str| {
+        let evaluate = |text: &str| {
             let verify = serde_json::from_value(json!({ "expression": text })).unwrap();
             holds(
                 &compile(&verify).unwrap(),
                 &json!({ "status": { "ready": 3 } }),
             )
         };
-        assert_eq!(of("object.status.?ready.orValue(0) >= 3"), Ok(true));
-        assert_eq!(of("object.status.ready > 3"), Ok(false));
-        assert!(of("object.status.missing > 3").is_err());
-        assert!(of("object.status.ready").unwrap_err().contains("not true"));
+        assert_eq!(evaluate("object.status.?ready.orValue(0) >= 3"), Ok(true));
+        assert_eq!(evaluate("object.status.ready > 3"), Ok(false));
+        assert!(evaluate("object.status.missing > 3").is_err());
+        assert!(
+            evaluate("object.status.ready")
+                .unwrap_err()
+                .contains("not true")
+        );
     }
 
     #[test]

@@ -45,10 +45,10 @@ impl Bench {
 
     /// Adds an Observation to the queue for each of these numbers. They stand for `resourceVersion`s, by which the
     /// API server orders its changes.
-    fn put(&mut self, places: impl IntoIterator<Item = u32>) {
-        for place in places {
-            self.outbox.put(item(&place.to_string(), "info"));
-            self.outbox.mark_position(place);
+    fn put(&mut self, versions: impl IntoIterator<Item = u32>) {
+        for version in versions {
+            self.outbox.put(item(&version.to_string(), "info"));
+            self.outbox.mark_position(version);
         }
     }
 
@@ -56,7 +56,7 @@ impl Bench {
         names(self.outbox.next(self.now))
     }
 
-    fn is(&mut self, verdict: Verdict) -> Option<Rejection> {
+    fn answer(&mut self, verdict: Verdict) -> Option<Rejection> {
         self.outbox.on_answer(self.now, verdict, "why", None)
     }
 
@@ -76,15 +76,15 @@ fn position_follows_accepted_messages() {
         (vec!["2".to_owned()], None)
     );
     assert_eq!(bench.next(), Vec::<String>::new(), "one request at a time");
-    bench.is(Failed);
+    bench.answer(Failed);
     assert_eq!(bench.next(), Vec::<String>::new());
     bench.wait();
     assert_eq!(bench.next(), ["2"]);
-    bench.is(Taken);
+    bench.answer(Taken);
     assert_eq!(bench.outbox.take_progress(), Some(2));
     assert_eq!(bench.next(), ["3"]);
     bench.outbox.mark_position(9);
-    bench.is(Taken);
+    bench.answer(Taken);
     assert_eq!(bench.outbox.take_progress(), Some(9));
 }
 
@@ -93,11 +93,11 @@ fn refused_observation_is_skipped() {
     let mut bench = Bench::new(Batching::Each(1));
     bench.put([1]);
     bench.next();
-    assert_eq!(bench.is(Verdict::Refused), None);
+    assert_eq!(bench.answer(Verdict::Refused), None);
     bench.put([2]);
     assert_eq!(bench.outbox.take_progress(), None);
     assert_eq!(bench.next(), ["2"], "it doesn't wait");
-    let refused = bench.is(Taken).unwrap();
+    let refused = bench.answer(Taken).unwrap();
     assert_eq!((&*refused.title, &*refused.answer), ("team/1", "why"));
     assert_eq!(bench.outbox.take_progress(), Some(2));
 }
@@ -108,9 +108,9 @@ fn two_refusals_resend_both() {
     bench.put([1, 2]);
     for _ in 0..5 {
         assert_eq!(bench.next(), ["1"]);
-        assert_eq!(bench.is(Verdict::Refused), None);
+        assert_eq!(bench.answer(Verdict::Refused), None);
         assert_eq!(bench.next(), ["2"]);
-        assert_eq!(bench.is(Verdict::Refused), None);
+        assert_eq!(bench.answer(Verdict::Refused), None);
         assert_eq!(
             (bench.next(), bench.outbox.take_progress()),
             (Vec::new(), None)
@@ -118,7 +118,7 @@ fn two_refusals_resend_both() {
         bench.wait();
     }
     assert_eq!(bench.next(), ["1"]);
-    assert_eq!(bench.is(Taken), None);
+    assert_eq!(bench.answer(Taken), None);
     assert_eq!(bench.outbox.take_progress(), Some(1));
 }
 
@@ -128,7 +128,7 @@ fn lone_refusal_is_retried_without_blocking() {
     bench.put([1]);
     for _ in 0..5 {
         assert_eq!(bench.next(), ["1"]);
-        bench.is(Verdict::Refused);
+        bench.answer(Verdict::Refused);
         assert!(bench.outbox.has_room(usize::MAX));
         bench.wait();
     }
@@ -139,15 +139,15 @@ fn a_refused_batch_is_sent_one_by_one() {
     let mut bench = Bench::new(Batching::Each(3));
     bench.put([1, 2, 3, 4]);
     assert_eq!(bench.next(), ["1", "2", "3"]);
-    bench.is(Verdict::Refused);
+    bench.answer(Verdict::Refused);
     for (name, verdict) in [("1", Taken), ("2", Verdict::Refused), ("3", Taken)] {
         assert_eq!(bench.next(), [name]);
-        bench.is(verdict);
+        bench.answer(verdict);
     }
     assert_eq!(bench.outbox.take_progress(), Some(3));
     bench.put([5, 6]);
     assert_eq!(bench.next(), ["4"], "the refused one is still counted");
-    bench.is(Taken);
+    bench.answer(Taken);
     assert_eq!(bench.next(), ["5", "6"]);
 }
 
@@ -157,10 +157,10 @@ fn a_repeated_message_has_the_same_observations() {
     bench.put([1, 2]);
     assert_eq!(bench.next(), ["1", "2"]);
     bench.put([3]);
-    bench.is(Failed);
+    bench.answer(Failed);
     bench.wait();
     assert_eq!(bench.next(), ["1", "2"]);
-    bench.is(Taken);
+    bench.answer(Taken);
     bench.put([4]);
     bench.wait();
     assert_eq!(bench.next(), ["3", "4"]);
@@ -172,11 +172,11 @@ fn a_batch_that_is_not_full_is_followed_by_a_pause() {
     bench.put([1]);
     assert_eq!(bench.next(), ["1"], "the first goes at once");
     bench.put([2, 3, 4]);
-    bench.is(Taken);
+    bench.answer(Taken);
     assert!(bench.next().is_empty());
     bench.wait();
     assert_eq!(bench.next(), ["2", "3"]);
-    bench.is(Taken);
+    bench.answer(Taken);
     assert_eq!(bench.next(), ["4"], "a backlog is sent without pauses");
 }
 
@@ -217,7 +217,7 @@ fn chat_gets_one_digest() {
     bench.put([0]);
     assert_eq!(bench.next(), ["0"], "the first goes at once");
     bench.put(1..=30);
-    bench.is(Taken);
+    bench.answer(Taken);
     assert_eq!(bench.outbox.take_progress(), Some(0));
     assert_eq!(bench.next(), Vec::<String>::new());
     assert!(bench.outbox.has_pending() && !bench.outbox.is_due(bench.now));
@@ -228,30 +228,30 @@ fn chat_gets_one_digest() {
     let digest = bench.outbox.next(bench.now).unwrap();
     assert_eq!((digest.len(), digest.others), (31, [0, 0, 0, 0, 21]));
     bench.put([32]);
-    bench.is(Failed);
+    bench.answer(Failed);
     bench.wait();
     let digest = bench.outbox.next(bench.now).unwrap();
     assert_eq!(digest.len(), 32, "what failed is told with what came since");
     assert_eq!(names(Some(digest))[..2], ["worst", "1"]);
-    bench.is(Taken);
+    bench.answer(Taken);
     assert_eq!(bench.outbox.take_progress(), Some(32));
 }
 
 #[test]
 fn long_digest_shows_ends_last() {
-    let told = |name: &str, severity: &str, ended: bool| {
+    let alert = |name: &str, severity: &str, ended: bool| {
         let mut item = item(name, severity);
         item.spec.ended = Some(ended);
         item
     };
     let mut outbox = Outbox::<u32>::new(Batching::Digest(Duration::ZERO));
-    outbox.put(told("over", "critical", true));
-    outbox.put(told("again", "critical", false));
+    outbox.put(alert("over", "critical", true));
+    outbox.put(alert("again", "critical", false));
     let digest = outbox.next(any_instant());
     assert_eq!(names(digest), ["over", "again"], "in their order");
     outbox.on_answer(any_instant(), Failed, "", None);
     for number in 0..10 {
-        outbox.put(told(&number.to_string(), "high", false));
+        outbox.put(alert(&number.to_string(), "high", false));
     }
     let digest = outbox.next(any_instant() + Duration::from_secs(9)).unwrap();
     assert_eq!(digest.others, [0, 1, 0, 0, 1]);

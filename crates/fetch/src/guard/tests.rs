@@ -49,7 +49,7 @@ impl Drop for World {
     }
 }
 
-fn answer(path: &str) -> String {
+fn response_for(path: &str) -> String {
     let redirect =
         |to: &str| format!("HTTP/1.1 302 Found\r\nlocation: {to}\r\ncontent-length: 0\r\n\r\n");
     match path {
@@ -71,29 +71,29 @@ fn answer(path: &str) -> String {
 
 impl World {
     async fn new() -> Self {
-        let made = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
+        let generated = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
         let mut ca = tempfile::NamedTempFile::new().unwrap();
-        ca.write_all(made.cert.pem().as_bytes()).unwrap();
-        let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
+        ca.write_all(generated.cert.pem().as_bytes()).unwrap();
+        let key = PrivateKeyDer::try_from(generated.signing_key.serialize_der()).unwrap();
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
-            .with_single_cert(vec![made.cert.der().clone()], key)
+            .with_single_cert(vec![generated.cert.der().clone()], key)
             .unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(config));
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         let connections = Arc::new(AtomicUsize::new(0));
-        let counted = Arc::clone(&connections);
+        let counter = Arc::clone(&connections);
         #[allow(
             clippy::disallowed_methods,
             reason = "a server that ends with its test"
         )]
         let server = tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                counted.fetch_add(1, Ordering::Relaxed);
+                counter.fetch_add(1, Ordering::Relaxed);
                 let Ok(mut stream) = acceptor.accept(socket).await else {
                     continue;
                 };
@@ -109,10 +109,10 @@ impl World {
                 if path == "/silent" || !host {
                     std::future::pending::<()>().await;
                 }
-                drop(stream.write_all(answer(path).as_bytes()).await);
+                drop(stream.write_all(response_for(path).as_bytes()).await);
                 // Only this path is answered more than once, and its requests come in one piece.
                 while path == "/open" && stream.read(&mut [0; 1_024]).await.unwrap_or(0) > 0 {
-                    drop(stream.write_all(answer(path).as_bytes()).await);
+                    drop(stream.write_all(response_for(path).as_bytes()).await);
                 }
                 drop(stream.shutdown().await);
             }
@@ -149,7 +149,7 @@ async fn listed_host_is_fetched_within_bounds() {
     for path in ["/keys", "/until-closed", "/moved", "/moved-whole"] {
         assert_eq!(get(&guard, path).await.unwrap(), "keys", "{path}");
     }
-    for (path, said) in [
+    for (path, message) in [
         ("/away", "redirects to another host"),
         ("/circle", "redirects to another host, or too often"),
         ("/large", "more than 1000 bytes"),
@@ -158,7 +158,7 @@ async fn listed_host_is_fetched_within_bounds() {
         ("/none", "answered 404"),
     ] {
         let error = get(&guard, path).await.unwrap_err().to_string();
-        assert!(error.contains(said), "{path}: {error}");
+        assert!(error.contains(message), "{path}: {error}");
     }
     let short = Bounds {
         time: Duration::from_millis(300),
@@ -204,15 +204,15 @@ async fn certificate_must_match_host() {
 #[tokio::test]
 async fn changed_certificates_are_reloaded() {
     let mut file = tempfile::NamedTempFile::new().unwrap();
-    let mut made = || {
-        let made = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
-        file.write_all(made.cert.pem().as_bytes()).unwrap();
+    let mut generated = || {
+        let generated = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
+        file.write_all(generated.cert.pem().as_bytes()).unwrap();
         file.path().to_owned()
     };
-    let trust = Trust::new(Some(made()));
+    let trust = Trust::new(Some(generated()));
     let first = trust.config().await.unwrap();
     assert!(Arc::ptr_eq(&first, &trust.config().await.unwrap()));
-    made();
+    generated();
     assert!(!Arc::ptr_eq(&first, &trust.config().await.unwrap()));
 }
 
@@ -248,7 +248,7 @@ async fn metadata_services_are_refused_in_open_networks() {
             ca: None,
             resolver: Arc::new(FixedResolver(address, AtomicUsize::new(0))),
         });
-        guard.permitted(&target, &open).await.is_ok()
+        guard.allowed_addresses(&target, &open).await.is_ok()
     };
     assert!(permits("fd00::1").await);
     for address in ["fd00:ec2::254", "fd00:ec2::23", "fd20:ce::254"] {
