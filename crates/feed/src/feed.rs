@@ -44,11 +44,11 @@ pub const MOST_BYTES: usize = 1024 * 1024;
 pub const LONGEST_PAGE: usize = 16 * 1024 * 1024;
 
 /// If a page of a list was too long to read, the next try asks for a page with this many times fewer objects.
-const SMALLER: usize = 4;
+const PAGE_SHRINK_FACTOR: usize = 4;
 
 /// Number of objects in the first page of a list, which is small since the largest objects have 1.5 MiB. The size
 /// of its objects determines the next pages.
-const FIRST_PAGE: usize = 16;
+const FIRST_PAGE_LIMIT: usize = 16;
 
 /// How long a source asks the API server to keep a watch open. An open watch goes on after the right to it is
 /// withdrawn, so it must end soon.
@@ -56,11 +56,11 @@ pub const WATCH: Duration = Duration::from_secs(55);
 
 /// Shortest and longest wait of a source after a failure of the API server. With its jitter, a thousand sources
 /// don't come back at one moment after an outage.
-const API_WAITS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+const API_BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
 
 /// Shortest and longest wait of a source after the journal didn't take a batch of objects. A full journal has room
 /// again when Observations were written, not sooner.
-const JOURNAL_WAITS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(10));
+const JOURNAL_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(10));
 
 /// How long a source waits when only people can help, for example because it lacks a right. The wait is short, so
 /// that the source goes on soon after somebody has granted the right.
@@ -68,16 +68,16 @@ const STALLED_WAIT: Duration = Duration::from_secs(10);
 
 /// Number of successive failures of the API server from which the source's status reports them. Fewer mostly end by
 /// themselves.
-const REPORT_FROM: u32 = 4;
+const REPORT_FAILURES_FROM: u32 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     /// The next request asks the API server for the current `resourceVersion` of the followed objects.
-    Look,
+    GetVersion,
     /// The source has to continue from the position `read`: with the next page of a list, or with a watch.
     Continue,
     /// The source has to ask whether the API server has the kind at all, since the server denied this verb.
-    Find(&'static str),
+    Discover(&'static str),
     /// The source waits for the API server's answer whether it has the kind.
     AwaitsDiscovery(&'static str),
     /// Awaits a page of an earlier list of the followed objects, which the API server may still have. Objects that
@@ -86,14 +86,14 @@ enum Step {
     /// Awaits the API server's answer to a request for the current `resourceVersion`, for a page of the current
     /// list, or for a watch.
     AwaitsAnswer,
-    Watches {
-        since: Instant,
+    Watching {
+        opened_at: Instant,
         /// True if the API server has sent anything through this watch yet.
         has_events: bool,
     },
     /// The source waits until this time. Then it begins again, by asking for the API server's current
     /// `resourceVersion`.
-    Waits(Instant),
+    Waiting(Instant),
 }
 
 /// Position up to which a source has read the changes of its objects, and the time when it was reached.
@@ -105,7 +105,7 @@ struct Buffer {
     objects: Vec<Object>,
     bytes: usize,
     /// Position that the source has reached once the journal has stored these objects.
-    then: Option<Checkpoint>,
+    checkpoint: Option<Checkpoint>,
 }
 
 /// Decides how the objects of one kind are followed: what to ask the API server next, and which objects go to the
@@ -117,9 +117,9 @@ pub struct Feed {
     /// Position at which another core stopped following the objects, and from which this core continues; `None`:
     /// there was no other core. That core may have sent a few later changes to the journal, too, but nobody knows
     /// which.
-    inherited: Option<WatchPosition>,
+    inherited_position: Option<WatchPosition>,
     /// Position up to which the source has read the changes of its objects; `None`: it has read nothing yet.
-    read: Option<WatchPosition>,
+    position: Option<WatchPosition>,
     /// Last time at which this core knew all changes of the followed objects. If some were missed, it stays the
     /// same while a list is read to catch up.
     complete_at: Option<Millis>,
@@ -129,36 +129,36 @@ pub struct Feed {
     /// the journal has stored them.
     in_flight: Option<(u64, Option<Checkpoint>)>,
     /// How many objects the next page of a list may have.
-    limit: usize,
+    page_limit: usize,
     /// True if it was already recorded for the current list that changes before it were missed. So they count as a
     /// single gap, a period in which events may be missing, and not as one for each page.
-    gap: bool,
+    is_gap_recorded: bool,
     /// Finds deleted objects: those in an earlier list that aren't in the list that is being read. Until that is
     /// done, `progress` doesn't change, so that another core would begin with this list again.
     sweep: Option<Sweep>,
     /// `resourceVersion` of an earlier list of the objects with which the current one needn't be compared any more
     /// to find deleted objects: all were found, or the API server doesn't have the earlier list any more.
-    compared: Option<Version>,
+    swept_version: Option<Version>,
     /// Position from which to follow further changes, once the current list has been read to its end. Set only
     /// while it is still being compared with an earlier list to find deleted objects.
-    after: Option<WatchPosition>,
+    after_sweep: Option<WatchPosition>,
     /// True if the API server has answered anything since this core began to follow the Ingestor's objects.
-    begun: bool,
+    has_answered: bool,
     /// `resourceVersion` that the API server last named as the current one of the followed objects.
-    current: Version,
+    server_version: Version,
     /// True if the API server has allowed this source to watch its objects, as far as is known.
-    granted: bool,
+    is_watch_granted: bool,
     /// Why the Ingestor's objects can't be followed, such as a missing right or an API server that doesn't answer.
     /// `None`: nothing is in the way.
-    trouble: Option<Trouble>,
+    api_trouble: Option<Trouble>,
     /// Why the journal doesn't take the changed objects as events; `None`: it does.
-    refused: Option<Trouble>,
+    journal_trouble: Option<Trouble>,
     /// Number of failed requests to the API server in a row. The next two fields also count failures in a row:
     /// `refusals` the batches that the journal didn't take, and `forgotten` the requests for changes or lists that
     /// the API server didn't have any more.
-    failures: u32,
-    refusals: u32,
-    forgotten: u32,
+    api_failures: u32,
+    journal_failures: u32,
+    expirations: u32,
 }
 
 impl Feed {
@@ -169,27 +169,27 @@ impl Feed {
         let is_new = progress.place.is_none();
         Self {
             following,
-            inherited: progress.place.clone(),
-            read: progress.place.clone(),
+            inherited_position: progress.place.clone(),
+            position: progress.place.clone(),
             complete_at: progress.time,
             progress,
-            step: Step::Look,
+            step: Step::GetVersion,
             buffer: Buffer::default(),
             in_flight: None,
-            limit: FIRST_PAGE,
-            gap: false,
+            page_limit: FIRST_PAGE_LIMIT,
+            is_gap_recorded: false,
             sweep: None,
-            compared: None,
-            after: None,
-            begun: false,
-            current: 0,
+            swept_version: None,
+            after_sweep: None,
+            has_answered: false,
+            server_version: 0,
             // A source that begins now asks for no version that could be forgotten.
-            granted: is_new,
-            trouble: None,
-            refused: None,
-            failures: 0,
-            refusals: 0,
-            forgotten: 0,
+            is_watch_granted: is_new,
+            api_trouble: None,
+            journal_trouble: None,
+            api_failures: 0,
+            journal_failures: 0,
+            expirations: 0,
         }
     }
 
@@ -198,13 +198,13 @@ impl Feed {
     /// Returns the next request for the API server, if one is due. The caller must pass in its answer before it
     /// gets another request.
     pub fn next_request(&mut self, now: Instant) -> Option<Ask> {
-        if let Step::Waits(until) = self.step
+        if let Step::Waiting(until) = self.step
             && until <= now
         {
-            self.step = Step::Look;
+            self.step = Step::GetVersion;
         }
-        match (self.step, self.read.clone()) {
-            (Step::Look, _) | (Step::Continue, None) => {
+        match (self.step, self.position.clone()) {
+            (Step::GetVersion, _) | (Step::Continue, None) => {
                 self.step = Step::AwaitsAnswer;
                 Some(Ask::Look)
             }
@@ -214,19 +214,19 @@ impl Feed {
             }
             // Pages are read one at a time: the objects of the last one must be on their way to the journal.
             (Step::Continue, Some(WatchPosition::Within(list))) => {
-                let free = self.buffer.objects.is_empty();
-                free.then(|| self.next_page_request(&list))
+                let is_drained = self.buffer.objects.is_empty();
+                is_drained.then(|| self.next_page_request(&list))
             }
-            (Step::Find(denied), _) => {
-                self.step = Step::AwaitsDiscovery(denied);
+            (Step::Discover(verb), _) => {
+                self.step = Step::AwaitsDiscovery(verb);
                 Some(Ask::Find)
             }
             (
                 Step::AwaitsDiscovery(_)
                 | Step::AwaitsEarlierPage
                 | Step::AwaitsAnswer
-                | Step::Watches { .. }
-                | Step::Waits(_),
+                | Step::Watching { .. }
+                | Step::Waiting(_),
                 _,
             ) => None,
         }
@@ -240,7 +240,7 @@ impl Feed {
             Step::AwaitsDiscovery(_)
                 | Step::AwaitsEarlierPage
                 | Step::AwaitsAnswer
-                | Step::Watches { .. }
+                | Step::Watching { .. }
         )
     }
 
@@ -256,8 +256,12 @@ impl Feed {
         if self.in_flight.is_some() || self.buffer.objects.is_empty() {
             return None;
         }
-        let Buffer { objects, then, .. } = std::mem::take(&mut self.buffer);
-        self.in_flight = Some((u64::try_from(objects.len()).unwrap_or(u64::MAX), then));
+        let Buffer {
+            objects,
+            checkpoint,
+            ..
+        } = std::mem::take(&mut self.buffer);
+        self.in_flight = Some((u64::try_from(objects.len()).unwrap_or(u64::MAX), checkpoint));
         Some(objects)
     }
 
@@ -267,15 +271,17 @@ impl Feed {
     #[must_use]
     pub fn next_wakeup(&self) -> Option<Instant> {
         match self.step {
-            Step::Waits(until) => Some(until),
-            Step::Watches { since, .. } if !self.granted => since.checked_add(GRANTED_AFTER),
-            Step::Look
+            Step::Waiting(until) => Some(until),
+            Step::Watching { opened_at, .. } if !self.is_watch_granted => {
+                opened_at.checked_add(GRANTED_AFTER)
+            }
+            Step::GetVersion
             | Step::Continue
-            | Step::Find(_)
+            | Step::Discover(_)
             | Step::AwaitsDiscovery(_)
             | Step::AwaitsEarlierPage
             | Step::AwaitsAnswer
-            | Step::Watches { .. } => None,
+            | Step::Watching { .. } => None,
         }
     }
 
@@ -295,44 +301,47 @@ impl Feed {
 
     #[must_use]
     pub fn standing(&self) -> FeedState {
-        match (self.trouble.as_ref().or(self.refused.as_ref()), self.step) {
+        match (
+            self.api_trouble.as_ref().or(self.journal_trouble.as_ref()),
+            self.step,
+        ) {
             (Some(trouble), _) => FeedState::Stands(trouble.clone()),
-            (None, Step::Watches { .. }) if self.granted => FeedState::Follows,
-            (None, _) if self.begun => FeedState::CatchesUp,
+            (None, Step::Watching { .. }) if self.is_watch_granted => FeedState::Follows,
+            (None, _) if self.has_answered => FeedState::CatchesUp,
             (None, _) => FeedState::Begins,
         }
     }
 
     // === answers of the API server ===
 
-    /// Processes the answer to [`Ask::Look`]: the API server's current `resourceVersion`.
+    /// Processes the answer to [`Ask::GetVersion`]: the API server's current `resourceVersion`.
     pub fn on_current_version(&mut self, now: Now, version: Version) {
-        self.begun = true;
-        self.current = version;
+        self.has_answered = true;
+        self.server_version = version;
         self.step = Step::Continue;
-        let read = self.read.as_ref().map_or(0, WatchPosition::newest);
-        let went_back = read > version;
-        if went_back {
+        let newest_seen = self.position.as_ref().map_or(0, WatchPosition::newest);
+        let was_restored = newest_seen > version;
+        if was_restored {
             self.record_gap(now, Missed::Restored);
             self.reset_sweep();
         }
-        if went_back || self.read.is_none() {
-            let place = match self.following.initial {
+        if was_restored || self.position.is_none() {
+            let position = match self.following.initial {
                 Initial::Skip => WatchPosition::After(version),
                 Initial::Emit => WatchPosition::Within(List::default()),
             };
-            self.advance_to(now, place);
+            self.advance_to(now, position);
         }
     }
 
     /// Handles a request that got no usable answer from the API server. `jitter` is random, from 0 to 1.
     pub fn on_failure(&mut self, now: Now, failure: Failure, jitter: f64) {
-        self.begun = true;
-        self.granted = false;
-        if let Step::Watches { since, .. } = self.step
-            && now.instant.saturating_duration_since(since) > API_WAITS.1
+        self.has_answered = true;
+        self.is_watch_granted = false;
+        if let Step::Watching { opened_at, .. } = self.step
+            && now.instant.saturating_duration_since(opened_at) > API_BACKOFF.1
         {
-            self.failures = 0;
+            self.api_failures = 0;
         }
         match failure {
             Failure::Forgotten { .. } | Failure::Refused(_)
@@ -341,9 +350,9 @@ impl Feed {
                 self.abandon_sweep(now);
             }
             Failure::Forgotten { token } => self.on_version_expired(now, token, jitter),
-            Failure::Denied { missing } => self.step = Step::Find(missing),
-            Failure::TooLong if self.limit > 1 => {
-                self.limit = (self.limit / SMALLER).max(1);
+            Failure::Denied { missing } => self.step = Step::Discover(missing),
+            Failure::TooLong if self.page_limit > 1 => {
+                self.page_limit = (self.page_limit / PAGE_SHRINK_FACTOR).max(1);
                 self.step = Step::Continue;
             }
             Failure::TooLong => {
@@ -352,43 +361,43 @@ impl Feed {
             }
             Failure::Refused(message) => self.stall(now, Trouble::Refused(message)),
             Failure::Lost { message, wait } => {
-                self.failures = self.failures.saturating_add(1);
-                if self.failures >= REPORT_FROM {
-                    self.trouble = Some(Trouble::Lost(message));
+                self.api_failures = self.api_failures.saturating_add(1);
+                if self.api_failures >= REPORT_FAILURES_FROM {
+                    self.api_trouble = Some(Trouble::Lost(message));
                 }
-                let own = backoff(self.failures, API_WAITS, jitter);
-                self.step = Step::Waits(now.instant + own.max(wait.unwrap_or_default()));
+                let delay = backoff(self.api_failures, API_BACKOFF, jitter);
+                self.step = Step::Waiting(now.instant + delay.max(wait.unwrap_or_default()));
             }
         }
     }
 
-    /// Processes the answer to [`Ask::Find`]: whether the API server has the kind for which a request was denied.
-    pub fn on_discovery(&mut self, now: Now, found: Found) {
-        let Step::AwaitsDiscovery(denied) = self.step else {
+    /// Processes the answer to [`Ask::Discover`]: whether the API server has the kind for which a request was denied.
+    pub fn on_discovery(&mut self, now: Now, discovery: Found) {
+        let Step::AwaitsDiscovery(verb) = self.step else {
             return;
         };
         let within_namespace = self.following.scope == Scope::Namespace;
-        let trouble = match found {
+        let trouble = match discovery {
             Found::Nothing => Trouble::NoKind,
             Found::Unwatchable => Trouble::Unwatchable,
             Found::Kind { namespaced: false } if within_namespace => Trouble::NoNamespace,
-            Found::Kind { .. } => Trouble::Forbidden(denied),
+            Found::Kind { .. } => Trouble::Forbidden(verb),
         };
         self.stall(now, trouble);
     }
 
     // === answers of the journal ===
 
-    /// Records that the journal has stored the batch of objects, except `left_out` ones that are larger than an
+    /// Records that the journal has stored the batch of objects, except `too_large` ones that are larger than an
     /// event may be.
-    pub fn on_appended(&mut self, now: Now, left_out: u64) {
-        if left_out > 0 {
+    pub fn on_appended(&mut self, now: Now, too_large: u64) {
+        if too_large > 0 {
             self.record_gap(now, Missed::TooLarge);
         }
-        if let Some((objects, then)) = self.in_flight.take() {
-            self.progress.told = self.progress.told.saturating_add(objects);
-            (self.refusals, self.refused) = (0, None);
-            self.commit(then);
+        if let Some((count, checkpoint)) = self.in_flight.take() {
+            self.progress.told = self.progress.told.saturating_add(count);
+            (self.journal_failures, self.journal_trouble) = (0, None);
+            self.commit(checkpoint);
             self.commit_if_idle();
         }
     }
@@ -398,15 +407,15 @@ impl Feed {
     pub fn on_append_failed(&mut self, now: Now, trouble: Trouble, jitter: f64) {
         self.in_flight = None;
         self.buffer = Buffer::default();
-        self.read.clone_from(&self.progress.place);
+        self.position.clone_from(&self.progress.place);
         self.complete_at = self.progress.time;
         self.reset_sweep();
-        self.refusals = self.refusals.saturating_add(1);
-        if self.refusals >= REPORT_REFUSALS_FROM {
-            self.refused = Some(trouble);
+        self.journal_failures = self.journal_failures.saturating_add(1);
+        if self.journal_failures >= REPORT_REFUSALS_FROM {
+            self.journal_trouble = Some(trouble);
         }
-        let wait = backoff(self.refusals, JOURNAL_WAITS, jitter);
-        self.step = Step::Waits(now.instant + wait);
+        let wait = backoff(self.journal_failures, JOURNAL_BACKOFF, jitter);
+        self.step = Step::Waiting(now.instant + wait);
     }
 
     // === progress ===
@@ -416,11 +425,15 @@ impl Feed {
         self.buffer.objects.push(object);
     }
 
-    fn advance_to(&mut self, now: Now, place: WatchPosition) {
-        let catches_up = matches!(&place, WatchPosition::Within(list) if list.above.is_some());
-        let time = self.complete_at.filter(|_| catches_up).unwrap_or(now.wall);
-        (self.read, self.complete_at) = (Some(place.clone()), Some(time));
-        self.buffer.then = Some((place, time));
+    fn advance_to(&mut self, now: Now, position: WatchPosition) {
+        let is_catching_up =
+            matches!(&position, WatchPosition::Within(list) if list.above.is_some());
+        let time = self
+            .complete_at
+            .filter(|_| is_catching_up)
+            .unwrap_or(now.wall);
+        (self.position, self.complete_at) = (Some(position.clone()), Some(time));
+        self.buffer.checkpoint = Some((position, time));
         self.commit_if_idle();
     }
 
@@ -429,16 +442,16 @@ impl Feed {
     fn commit_if_idle(&mut self) {
         if self.in_flight.is_none()
             && self.buffer.objects.is_empty()
-            && let Some(then) = self.buffer.then.take()
+            && let Some(checkpoint) = self.buffer.checkpoint.take()
         {
-            self.refused = None;
-            self.commit(Some(then));
+            self.journal_trouble = None;
+            self.commit(Some(checkpoint));
         }
     }
 
     fn commit(&mut self, checkpoint: Option<Checkpoint>) {
-        if let Some((place, time)) = checkpoint {
-            (self.progress.place, self.progress.time) = (Some(place), Some(time));
+        if let Some((position, time)) = checkpoint {
+            (self.progress.place, self.progress.time) = (Some(position), Some(time));
         }
     }
 
@@ -448,10 +461,10 @@ impl Feed {
             since: self.progress.time.unwrap_or(now.wall),
             until: now.wall,
         };
-        if let Some(before) = &mut self.progress.gap
-            && before.covers(&gap)
+        if let Some(last_gap) = &mut self.progress.gap
+            && last_gap.covers(&gap)
         {
-            before.until = gap.until;
+            last_gap.until = gap.until;
             return;
         }
         self.progress.gaps = self.progress.gaps.saturating_add(1);
@@ -459,7 +472,7 @@ impl Feed {
     }
 
     fn stall(&mut self, now: Now, trouble: Trouble) {
-        self.trouble = Some(trouble);
-        self.step = Step::Waits(now.instant + STALLED_WAIT);
+        self.api_trouble = Some(trouble);
+        self.step = Step::Waiting(now.instant + STALLED_WAIT);
     }
 }

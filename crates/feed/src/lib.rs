@@ -37,9 +37,9 @@ const REPORT_REFUSALS_FROM: u32 = 2;
 
 /// Returns how long a source waits after so many `failures` in a row. The wait doubles, with a quarter of jitter,
 /// so that many sources don't come back at one moment.
-fn backoff(failures: u32, (first, longest): (Duration, Duration), jitter: f64) -> Duration {
-    let doubled = first.saturating_mul(1 << failures.saturating_sub(1).min(16));
-    doubled.min(longest).mul_f64(0.75 + 0.25 * jitter)
+fn backoff(failures: u32, (min, max): (Duration, Duration), jitter: f64) -> Duration {
+    let doubled = min.saturating_mul(1 << failures.saturating_sub(1).min(16));
+    doubled.min(max).mul_f64(0.75 + 0.25 * jitter)
 }
 
 /// A `resourceVersion`, by which Kubernetes numbers all changes of a kind.

@@ -97,7 +97,7 @@ struct WireListMeta {
 }
 
 #[derive(Deserialize)]
-struct WireChange<'a> {
+struct WireEvent<'a> {
     #[serde(rename = "type")]
     kind: String,
     #[serde(borrow)]
@@ -159,9 +159,9 @@ pub fn page(body: &[u8]) -> Result<Page, Unreadable> {
     let list: WireList<'_> = serde_json::from_slice(body)?;
     let kind = list.kind.as_deref();
     let kind = kind.and_then(|kind| kind.strip_suffix("List"));
-    let of_list = [("apiVersion", list.api_version.as_deref()), ("kind", kind)];
+    let list_fields = [("apiVersion", list.api_version.as_deref()), ("kind", kind)];
     let items = list.items.unwrap_or_default().into_iter();
-    let objects: Result<Vec<_>, _> = items.map(|item| object(item, &of_list)).collect();
+    let objects: Result<Vec<_>, _> = items.map(|item| object(item, &list_fields)).collect();
     Ok(Page {
         objects: objects?,
         version: parse_version(list.metadata.resource_version)?,
@@ -174,16 +174,16 @@ pub fn page(body: &[u8]) -> Result<Page, Unreadable> {
 /// # Errors
 /// The text is no message of a watch, or an object has no UID, or a version is no number.
 pub fn change(line: &[u8]) -> Result<WatchEvent, Unreadable> {
-    let change: WireChange<'_> = serde_json::from_slice(line)?;
-    Ok(match change.kind.as_str() {
+    let event: WireEvent<'_> = serde_json::from_slice(line)?;
+    Ok(match event.kind.as_str() {
         "BOOKMARK" => {
-            let mark: WireObject = serde_json::from_str(change.object.get())?;
+            let bookmark: WireObject = serde_json::from_str(event.object.get())?;
             WatchEvent::Bookmark(parse_version(
-                mark.metadata.resource_version.unwrap_or_default(),
+                bookmark.metadata.resource_version.unwrap_or_default(),
             )?)
         }
         "ERROR" => {
-            let status: WireStatus = serde_json::from_str(change.object.get())?;
+            let status: WireStatus = serde_json::from_str(event.object.get())?;
             WatchEvent::Error {
                 code: status.code.unwrap_or(500),
                 message: status.message.unwrap_or_default(),
@@ -191,21 +191,21 @@ pub fn change(line: &[u8]) -> Result<WatchEvent, Unreadable> {
         }
         "DELETED" => WatchEvent::Gone(Object {
             gone: true,
-            ..object(change.object, &[])?
+            ..object(event.object, &[])?
         }),
-        "ADDED" => WatchEvent::Added(object(change.object, &[])?),
-        _ => WatchEvent::Put(object(change.object, &[])?),
+        "ADDED" => WatchEvent::Added(object(event.object, &[])?),
+        _ => WatchEvent::Put(object(event.object, &[])?),
     })
 }
 
-/// Parses an object of a list or a watch. `of_list` has fields that stand only once in a list, beside its objects,
+/// Parses an object of a list or a watch. `list_fields` has fields that stand only once in a list, beside its objects,
 /// such as `kind`; they are added to the object if it lacks them.
-fn object(raw: &RawValue, of_list: &[(&str, Option<&str>)]) -> Result<Object, Unreadable> {
+fn object(raw: &RawValue, list_fields: &[(&str, Option<&str>)]) -> Result<Object, Unreadable> {
     let Fields(fields) = serde_json::from_str(raw.get())?;
     let has = |name: &str| fields.iter().any(|(field, _)| field == name);
     let mut body = Vec::with_capacity(raw.get().len() + 64);
     let mut meta = WireMeta::default();
-    for (name, value) in of_list {
+    for (name, value) in list_fields {
         if let Some(value) = value.filter(|_| !has(name)) {
             write_field_name(&mut body, name)?;
             serde_json::to_writer(&mut body, value)?;
@@ -337,15 +337,15 @@ mod tests {
 
     #[test]
     fn missing_uid_or_version_is_refused() {
-        let of = |metadata: Value| {
+        let error_for = |metadata: Value| {
             let line = json!({ "type": "ADDED", "object": { "metadata": metadata } });
             change(line.to_string().as_bytes()).unwrap_err()
         };
         assert!(matches!(
-            of(json!({ "resourceVersion": "9" })),
+            error_for(json!({ "resourceVersion": "9" })),
             Unreadable::NoUid
         ));
-        let odd = of(json!({ "uid": "u", "resourceVersion": "1:2" }));
+        let odd = error_for(json!({ "uid": "u", "resourceVersion": "1:2" }));
         assert!(matches!(odd, Unreadable::Version(text) if text == "1:2"));
     }
 

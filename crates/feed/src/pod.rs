@@ -10,23 +10,23 @@ pub(crate) struct ContainerLog {
     /// last two runs can be read.
     pub(crate) restarts: u32,
     /// True if the container runs, so that its log may get more lines.
-    pub(crate) runs: bool,
+    pub(crate) is_running: bool,
     /// True if the log of the container's previous run can be read, and may have lines that are new enough to
     /// become events.
     pub(crate) has_previous: bool,
     /// When the container's present run began, in seconds since 1970; `None`: the Pod's status doesn't say so.
-    pub(crate) began: Option<i64>,
+    pub(crate) started_at: Option<i64>,
     /// True if the container has ended, and won't be started again.
-    pub(crate) is_over: bool,
+    pub(crate) is_finished: bool,
 }
 
 impl ContainerLog {
     /// Returns whether a log line of this time can only come from the container's present run, and not from an
     /// earlier one.
-    pub(crate) fn has_written(&self, nanos: i64) -> bool {
+    pub(crate) fn is_from_current_run(&self, nanos: i64) -> bool {
         // The beginning is given without its fraction of a second.
-        self.began
-            .is_some_and(|began| nanos.div_euclid(1_000_000_000) > began)
+        self.started_at
+            .is_some_and(|started_at| nanos.div_euclid(1_000_000_000) > started_at)
     }
 }
 
@@ -89,57 +89,68 @@ struct Run {
 pub(crate) struct PodLogs {
     pub(crate) name: Box<str>,
     /// True if none of the Pod's containers runs or will be started again. Their states may be missing then.
-    pub(crate) is_over: bool,
-    pub(crate) logged: Vec<ContainerLog>,
+    pub(crate) is_finished: bool,
+    pub(crate) containers: Vec<ContainerLog>,
 }
 
 /// Parses a Pod. Log lines become events if they were written from `since` on, in seconds since 1970.
-pub(crate) fn read(body: &[u8], since: i64) -> Option<PodLogs> {
+pub(crate) fn parse(body: &[u8], since: i64) -> Option<PodLogs> {
     let pod: Pod = serde_json::from_slice(body).ok()?;
     let status = pod.status;
-    let is_over = matches!(&*status.phase, "Succeeded" | "Failed");
-    let first = status.init_container_statuses.into_iter();
+    let is_finished = matches!(&*status.phase, "Succeeded" | "Failed");
+    let init = status.init_container_statuses.into_iter();
     let others = [
         status.container_statuses,
         status.ephemeral_container_statuses,
     ];
-    let first = first.map(|one| (one, true));
-    let all = first.chain(others.into_iter().flatten().map(|one| (one, false)));
-    let logged = all.filter_map(|(one, is_init)| container_log(one, is_init, is_over, since));
+    let init = init.map(|container| (container, true));
+    let all = init.chain(
+        others
+            .into_iter()
+            .flatten()
+            .map(|container| (container, false)),
+    );
+    let logs = all
+        .filter_map(|(container, is_init)| container_log(container, is_init, is_finished, since));
     Some(PodLogs {
         name: pod.metadata.name,
-        is_over,
-        logged: logged.collect(),
+        is_finished,
+        containers: logs.collect(),
     })
 }
 
 /// Returns the log of a container, if it may have lines that are new enough to become events. `is_init` marks an
 /// init container, after whose success the others begin.
-fn container_log(one: Container, is_init: bool, is_over: bool, since: i64) -> Option<ContainerLog> {
-    let counts = |run: &Run| run.finished_at.is_none_or(|at| at.as_second() >= since);
+fn container_log(
+    status: Container,
+    is_init: bool,
+    is_over: bool,
+    since: i64,
+) -> Option<ContainerLog> {
+    let is_recent = |run: &Run| run.finished_at.is_none_or(|at| at.as_second() >= since);
     let State {
         running,
         waiting,
         terminated,
-    } = one.state;
-    let last = one.last_state.terminated;
+    } = status.state;
+    let previous = status.last_state.terminated;
     let is_over = terminated
         .as_ref()
         .is_some_and(|end| is_over || (is_init && end.exit_code == 0));
-    if is_over && !terminated.as_ref().is_some_and(counts) {
+    if is_over && !terminated.as_ref().is_some_and(is_recent) {
         return None;
     }
     // A container that waits to be started again still shows the log of its last run.
-    let has_log = running.is_some() || terminated.is_some() || last.is_some();
-    let runs = running.is_some();
-    let began = running.or(terminated).and_then(|run| run.started_at);
+    let has_log = running.is_some() || terminated.is_some() || previous.is_some();
+    let is_running = running.is_some();
+    let started_at = running.or(terminated).and_then(|run| run.started_at);
     has_log.then_some(ContainerLog {
-        container: one.name,
-        restarts: one.restart_count,
-        runs,
-        has_previous: last.as_ref().is_some_and(counts) && waiting.is_none(),
-        began: began.map(jiff::Timestamp::as_second),
-        is_over,
+        container: status.name,
+        restarts: status.restart_count,
+        is_running,
+        has_previous: previous.as_ref().is_some_and(is_recent) && waiting.is_none(),
+        started_at: started_at.map(jiff::Timestamp::as_second),
+        is_finished: is_over,
     })
 }
 
@@ -156,8 +167,8 @@ mod tests {
                 { "name": "a", "restartCount": 2, "state": state, "lastState": last },
             ] },
         });
-        let shown = read(pod.to_string().as_bytes(), 1_767_225_600).unwrap();
-        shown.logged
+        let shown = parse(pod.to_string().as_bytes(), 1_767_225_600).unwrap();
+        shown.containers
     }
 
     #[test]
@@ -167,10 +178,10 @@ mod tests {
             vec![ContainerLog {
                 container,
                 restarts: 2,
-                runs,
+                is_running: runs,
                 has_previous,
-                began: None,
-                is_over: false,
+                started_at: None,
+                is_finished: false,
             }]
         };
         let (running, ended) = (json!({ "running": {} }), json!({ "terminated": {} }));
@@ -205,8 +216,8 @@ mod tests {
         let is_over = |phase: &str, kind: &str, state: &Value| {
             let status = json!({ "name": "a", "state": state });
             let pod = json!({ "metadata": { "name": "web" }, "status": { "phase": phase, kind: [status] } });
-            let shown = read(pod.to_string().as_bytes(), 1_767_225_600).unwrap();
-            shown.logged.first().map(|one| one.is_over)
+            let shown = parse(pod.to_string().as_bytes(), 1_767_225_600).unwrap();
+            shown.containers.first().map(|one| one.is_finished)
         };
         let (first, main) = ("initContainerStatuses", "containerStatuses");
         assert_eq!(is_over("Running", first, &end(0, after)), Some(true));

@@ -56,7 +56,7 @@ impl Sweep {
 
     /// Returns the API server's token for the next page of the earlier list of objects, which is read to find those
     /// that were deleted since; `None` for the first page.
-    pub(crate) fn token(&self) -> Option<Box<str>> {
+    pub(crate) fn earlier_token(&self) -> Option<Box<str>> {
         match &self.earlier_remaining {
             Remaining::After(token) => Some(token.clone()),
             Remaining::All | Remaining::Nothing => None,
@@ -65,7 +65,7 @@ impl Sweep {
 
     /// Returns whether the earlier list of objects is fully compared with the current one, so that all objects are
     /// known that were deleted in between.
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.earlier.is_empty() && self.earlier_remaining == Remaining::Nothing
     }
 
@@ -80,15 +80,15 @@ impl Sweep {
     /// Adds a page of the current list of objects. Returns the objects of the earlier list that are now known to be
     /// missing in the current one, and so were deleted.
     pub(crate) fn add_current_page(&mut self, page: &Page) -> Vec<Object> {
-        let there = page.objects.iter();
+        let objects = page.objects.iter();
         self.current
-            .extend(there.map(|object| (object.key.clone(), object.uid.clone())));
+            .extend(objects.map(|object| (object.key.clone(), object.uid.clone())));
         self.current_remaining = Remaining::from_token(page.next.clone());
         self.take_deleted()
     }
 
     fn take_deleted(&mut self) -> Vec<Object> {
-        let mut gone = Vec::new();
+        let mut deleted = Vec::new();
         while let Some(object) = self.earlier.front() {
             while self
                 .current
@@ -97,19 +97,19 @@ impl Sweep {
             {
                 self.current.pop_front();
             }
-            let is_there = match self.current.front() {
+            let still_exists = match self.current.front() {
                 // An object of the same name but another uid was made after this one had gone.
                 Some((key, uid)) => *key == object.key && *uid == object.uid,
                 None if self.current_remaining == Remaining::Nothing => false,
-                None => return gone,
+                None => return deleted,
             };
             if let Some(object) = self.earlier.pop_front()
-                && !is_there
+                && !still_exists
             {
-                gone.push(object);
+                deleted.push(object);
             }
         }
-        gone
+        deleted
     }
 }
 
@@ -168,21 +168,21 @@ mod tests {
             let mut earlier_pages = pages(&mut random, &earlier);
             let mut current_pages = pages(&mut random, &current);
             let mut sweep = Sweep::new(1);
-            let mut gone = Vec::new();
-            while !sweep.is_over() {
+            let mut deleted = Vec::new();
+            while !sweep.is_done() {
                 if sweep.needs_earlier_page() {
-                    gone.extend(sweep.add_earlier_page(earlier_pages.pop_front().unwrap()));
+                    deleted.extend(sweep.add_earlier_page(earlier_pages.pop_front().unwrap()));
                 } else {
-                    gone.extend(sweep.add_current_page(&current_pages.pop_front().unwrap()));
+                    deleted.extend(sweep.add_current_page(&current_pages.pop_front().unwrap()));
                 }
             }
-            let gone: BTreeMap<String, u32> = gone
+            let deleted: BTreeMap<String, u32> = deleted
                 .iter()
                 .map(|object| (object.key.to_string(), object.uid.parse().unwrap()))
                 .collect();
             let mut expected = earlier;
             expected.retain(|key, uid| current.get(key) != Some(uid));
-            assert_eq!(gone, expected, "seed {seed}");
+            assert_eq!(deleted, expected, "seed {seed}");
         }
     }
 }

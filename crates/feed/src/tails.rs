@@ -32,43 +32,43 @@ use crate::{
 
 /// Maximum number of containers whose logs a source follows at once: each needs a connection, and an entry in the
 /// status.
-pub const MOST_CONTAINERS: usize = 500;
+pub const MAX_FOLLOWED: usize = 500;
 
-/// Maximum number of containers that a source of logs remembers. Those beyond [`MOST_CONTAINERS`] are followed when
+/// Maximum number of containers that a source of logs remembers. Those beyond [`MAX_FOLLOWED`] are followed when
 /// others have gone.
-const MOST_KNOWN: usize = 10_000;
+const MAX_KNOWN: usize = 10_000;
 
 /// Maximum number of containers of which the Ingestor's status remembers that they have ended for good, so that no
 /// core sends their log lines again.
-const MOST_ENDED: usize = 1_000;
+const MAX_ENDED: usize = 1_000;
 
 /// Shortest and longest wait before a log that couldn't be read is tried again.
-const WAITS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(20));
+const FAILURE_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(20));
 
 /// Shortest and longest wait after the end of a log that was followed. Mostly its container has ended, too, and the
 /// Pod's status shows that within seconds. Without the wait, the source could get the log of the restarted
 /// container before it knows of the restart.
-const ENDED_WAITS: (Duration, Duration) = (Duration::from_secs(5), WAITS.1);
+const ENDED_BACKOFF: (Duration, Duration) = (Duration::from_secs(5), FAILURE_BACKOFF.1);
 
 /// Largest difference, in nanoseconds, between the times of two lines that may stand in a log in the wrong order.
-/// At most `MOST_HELD` lines are out of order.
-const NEAR: i64 = 1_000_000_000;
-const MOST_HELD: usize = 1_000;
+/// At most `MAX_HELD` lines are out of order.
+const REORDER_NANOS: i64 = 1_000_000_000;
+const MAX_HELD: usize = 1_000;
 
 /// Maximum size, in bytes, of the log lines that are held back after a log was opened again, until it is clear
 /// whether they were read before. It is the size of the longest line.
-const MOST_HELD_BYTES: usize = 256 * 1024;
+const MAX_HELD_BYTES: usize = 256 * 1024;
 
 /// If one log can't be read this many times in a row, the Ingestor's status says that its logs are read late.
 const FAILING_FROM: u32 = 3;
 
 /// How often to check that the right to read logs is still granted. An open log goes on after the right to it is
 /// withdrawn.
-const CHECK_EVERY: Duration = Duration::from_secs(55);
+const PROBE_EVERY: Duration = Duration::from_secs(55);
 
 /// How often to report again that an Ingestor selects more containers than can be followed, in milliseconds. The
 /// Ingestor's status shows each report for ten minutes, so repeated ones keep it there while it is true.
-const CROWDED_EVERY: i64 = 5 * 60 * 1_000;
+const REPORT_OVERFLOW_EVERY: i64 = 5 * 60 * 1_000;
 
 /// How long to wait when the right to read logs is missing.
 const DENIED_WAIT: Duration = Duration::from_secs(10);
@@ -155,8 +155,8 @@ pub enum Unread {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     Idle,
-    Waits(Instant),
-    Reads {
+    Waiting(Instant),
+    Reading {
         restarts: u32,
         follows: bool,
         /// Last line that had been read when the log was opened again. The API server sends some earlier lines once
@@ -180,28 +180,28 @@ enum Step {
 #[derive(Debug)]
 struct Tail {
     pod: Box<str>,
-    logged: ContainerLog,
-    /// True if the container's log is followed. At most [`MOST_CONTAINERS`] are at once; other containers wait.
-    followed: bool,
+    status: ContainerLog,
+    /// True if the container's log is followed. At most [`MAX_FOLLOWED`] are at once; other containers wait.
+    is_followed: bool,
     /// True if the Pod has appeared since the Pods were last listed from the beginning ([`Tails::relist_pods`]).
-    seen: bool,
+    is_listed: bool,
     /// True if the Pod has gone.
-    gone: bool,
-    stored: Option<Last>,
-    read: Option<Last>,
+    is_deleted: bool,
+    last_stored: Option<Last>,
+    last_read: Option<Last>,
     /// Restart count of the container's last run whose log was read to its end; `None`: there is none.
-    done: Option<u32>,
+    completed_run: Option<u32>,
     /// Restart count of the container's last run whose log was followed until the API server ended its answer. The
     /// log may still have more lines: the answer also ends if the connection to the container's node is lost.
     followed_to_end: Option<u32>,
     /// True if the log of the container's present run has ended after the last line that was read. If the container
     /// still runs, more lines may follow.
-    ended: bool,
+    is_at_end: bool,
     step: Step,
     /// Lines that may be repetitions, since the log was opened again and the last line read before (`skip_until`) hasn't
     /// come yet. If it comes, the lines held here were read before, too, and are dropped. If the log doesn't have
     /// it any more, they are new.
-    held: Vec<Line>,
+    held_lines: Vec<Line>,
     failures: u32,
 }
 
@@ -214,53 +214,53 @@ struct Tail {
 #[derive(Debug)]
 pub struct Tails {
     /// Name of the only container whose log is followed in each Pod; `None`: all.
-    only: Option<Box<str>>,
-    lines: Lines,
+    only_container: Option<Box<str>>,
+    progress: Lines,
     tails: BTreeMap<Container, Tail>,
     buffer: Vec<Line>,
-    bytes: usize,
+    buffer_bytes: usize,
     /// Batch of log lines on its way to the journal: the last line of each container, the number of lines, and when
     /// the first was written.
     in_flight: Option<(BTreeMap<Container, Last>, u64, Millis)>,
-    denied: bool,
+    is_denied: bool,
     /// True if the list of Pods is read to its end.
     is_pod_list_complete: bool,
     /// Time since when there are more containers than the source can follow.
-    crowded: Option<Millis>,
+    overflow_since: Option<Millis>,
     /// True if reading a log fails repeatedly.
-    failing: bool,
+    is_failing: bool,
     /// If true, it is checked now which log can be read next. While this is false, the next check is at the time `wakeup`.
     needs_scan: bool,
-    wakeup: Option<Instant>,
+    scan_at: Option<Instant>,
     /// When the right to read logs was last checked.
-    checked: Option<Instant>,
-    refusals: u32,
+    probed_at: Option<Instant>,
+    journal_failures: u32,
     /// Why the journal refuses the source's log lines.
-    refused: Option<Trouble>,
+    journal_trouble: Option<Trouble>,
     /// Containers whose log lines the journal didn't take. The lines are read again, as long as they are there.
     unstored: BTreeSet<Container>,
 }
 
 impl Tails {
-    /// Creates a source of log lines that continues from the stored progress `lines`.
+    /// Creates a source of log lines that continues from the stored progress `progress`.
     #[must_use]
-    pub fn new(only: Option<Box<str>>, lines: Lines) -> Self {
+    pub fn new(only_container: Option<Box<str>>, progress: Lines) -> Self {
         Self {
-            only,
-            lines,
+            only_container,
+            progress,
             tails: BTreeMap::new(),
             buffer: Vec::new(),
-            bytes: 0,
+            buffer_bytes: 0,
             in_flight: None,
-            denied: false,
+            is_denied: false,
             is_pod_list_complete: false,
-            crowded: None,
-            failing: false,
+            overflow_since: None,
+            is_failing: false,
             needs_scan: false,
-            wakeup: None,
-            checked: None,
-            refusals: 0,
-            refused: None,
+            scan_at: None,
+            probed_at: None,
+            journal_failures: 0,
+            journal_trouble: None,
             unstored: BTreeSet::new(),
         }
     }
@@ -270,26 +270,26 @@ impl Tails {
     /// Updates the known containers by the current state of Pods, and of deleted ones.
     pub fn update_pods(&mut self, now: Now, pods: &[Object]) {
         self.needs_scan = true;
-        let since = self.lines.since.0.div_euclid(1_000);
+        let since = self.progress.since.0.div_euclid(1_000);
         for object in pods {
-            let Some(pod) = pod::read(&object.body, since) else {
+            let Some(pod) = pod::parse(&object.body, since) else {
                 continue;
             };
-            for logged in pod.logged {
+            for status in pod.containers {
                 if self
-                    .only
+                    .only_container
                     .as_ref()
-                    .is_some_and(|only| *only != logged.container)
+                    .is_some_and(|only_container| *only_container != status.container)
                 {
                     continue;
                 }
                 let container = Container {
                     pod: object.uid.clone(),
-                    name: logged.container.clone(),
+                    name: status.container.clone(),
                 };
-                self.update_container(container, &pod.name, logged, object.gone);
+                self.update_container(container, &pod.name, status, object.gone);
             }
-            self.update_pod_phase(&object.uid, pod.is_over, object.gone);
+            self.update_pod_phase(&object.uid, pod.is_finished, object.gone);
         }
         self.drop_deleted_pods(now);
     }
@@ -299,7 +299,7 @@ impl Tails {
     /// Returns whether more log lines may be read. False while too many lines wait for the journal.
     #[must_use]
     pub const fn has_room(&self) -> bool {
-        self.buffer.len() < MOST_OBJECTS && self.bytes < MOST_BYTES
+        self.buffer.len() < MOST_OBJECTS && self.buffer_bytes < MOST_BYTES
     }
 
     /// Returns whether log lines were read that still have to be sent to the journal.
@@ -314,7 +314,7 @@ impl Tails {
             return None;
         }
         let lines = std::mem::take(&mut self.buffer);
-        self.bytes = 0;
+        self.buffer_bytes = 0;
         let mut last = BTreeMap::new();
         for Line {
             container,
@@ -332,23 +332,23 @@ impl Tails {
         Some(lines)
     }
 
-    /// Records that the journal has stored the batch of log lines, except `left_out` ones that are larger than an
+    /// Records that the journal has stored the batch of log lines, except `too_large` ones that are larger than an
     /// event may be.
-    pub fn on_appended(&mut self, now: Now, left_out: u64) {
+    pub fn on_appended(&mut self, now: Now, too_large: u64) {
         self.unstored.clear();
-        (self.refusals, self.refused) = (0, None);
-        let Some((last, count, first)) = self.in_flight.take() else {
+        (self.journal_failures, self.journal_trouble) = (0, None);
+        let Some((last, count, oldest)) = self.in_flight.take() else {
             return;
         };
-        if left_out > 0 {
-            self.record_gap(now, Missed::TooLarge, first);
+        if too_large > 0 {
+            self.record_gap(now, Missed::TooLarge, oldest);
         }
-        self.lines.told = self.lines.told.saturating_add(count);
+        self.progress.told = self.progress.told.saturating_add(count);
         for (container, last) in last {
             if let Some(tail) = self.tails.get_mut(&container) {
-                tail.stored = Some(last);
-                self.lines.ended.remove(&container);
-                self.lines.last.insert(container.clone(), last);
+                tail.last_stored = Some(last);
+                self.progress.ended.remove(&container);
+                self.progress.last.insert(container.clone(), last);
                 self.unfollow_if_finished(&container);
             }
         }
@@ -358,35 +358,37 @@ impl Tails {
     /// Handles a batch of log lines that the journal didn't take, or not all of it. All logs are read again from
     /// the last lines that the journal has.
     pub fn on_append_failed(&mut self, now: Now, trouble: Trouble, jitter: f64) {
-        let (in_flight, _, first) = self.in_flight.take().unwrap_or_default();
+        let (in_flight, _, oldest) = self.in_flight.take().unwrap_or_default();
         let buffer = std::mem::take(&mut self.buffer).into_iter();
-        let in_flight = in_flight.into_keys().map(|container| (container, first));
+        let in_flight = in_flight.into_keys().map(|container| (container, oldest));
         let dropped = in_flight.chain(buffer.map(|line| (line.container, line.mark.millis())));
-        self.bytes = 0;
-        let mut lost = None;
+        self.buffer_bytes = 0;
+        let mut lost_since = None;
         for (container, time) in dropped {
             if self.tails.contains_key(&container) {
                 self.unstored.insert(container);
             } else {
-                lost = Some(lost.map_or(time, |lost: Millis| lost.min(time)));
+                lost_since =
+                    Some(lost_since.map_or(time, |lost_since: Millis| lost_since.min(time)));
             }
         }
-        if let Some(lost) = lost {
-            self.record_gap(now, Missed::Lines, lost);
+        if let Some(lost_since) = lost_since {
+            self.record_gap(now, Missed::Lines, lost_since);
         }
-        self.refusals = self.refusals.saturating_add(1);
-        if self.refusals >= REPORT_REFUSALS_FROM {
-            self.refused = Some(trouble);
+        self.journal_failures = self.journal_failures.saturating_add(1);
+        if self.journal_failures >= REPORT_REFUSALS_FROM {
+            self.journal_trouble = Some(trouble);
         }
-        let until = now.instant + backoff(self.refusals, WAITS, jitter);
+        let until = now.instant + backoff(self.journal_failures, FAILURE_BACKOFF, jitter);
         self.reset_refusals_if_idle();
         self.needs_scan = true;
-        let followed = self.tails.iter_mut().filter(|(_, tail)| tail.followed);
+        let followed = self.tails.iter_mut().filter(|(_, tail)| tail.is_followed);
         for (container, tail) in followed {
             // One that had ended for good may have been started again after all.
-            let done = self.lines.ended.get(container).copied();
-            (tail.read, tail.done, tail.followed_to_end) = (tail.stored, done, done);
-            (tail.ended, tail.step) = (false, Step::Waits(until));
+            let completed_run = self.progress.ended.get(container).copied();
+            (tail.last_read, tail.completed_run, tail.followed_to_end) =
+                (tail.last_stored, completed_run, completed_run);
+            (tail.is_at_end, tail.step) = (false, Step::Waiting(until));
         }
     }
 
@@ -403,7 +405,7 @@ impl Tails {
     fn reset_refusals_if_idle(&mut self) {
         let is_idle = self.buffer.is_empty() && self.in_flight.is_none();
         if is_idle && self.unstored.is_empty() {
-            (self.refusals, self.refused) = (0, None);
+            (self.journal_failures, self.journal_trouble) = (0, None);
         }
     }
 
@@ -411,15 +413,15 @@ impl Tails {
     #[must_use]
     pub fn standing(&self) -> FeedState {
         // A right that no log needs isn't asked for, so that nobody would see it granted.
-        let is_denied = self.denied
+        let is_denied = self.is_denied
             && self
                 .tails
                 .values()
                 .any(|tail| tail.next_run_to_read().is_some());
-        match &self.refused {
+        match &self.journal_trouble {
             _ if is_denied => FeedState::Stands(Trouble::Forbidden("get")),
             Some(refused) => FeedState::Stands(refused.clone()),
-            None if self.failing || self.refusals > 0 => FeedState::CatchesUp,
+            None if self.is_failing || self.journal_failures > 0 => FeedState::CatchesUp,
             None => FeedState::Follows,
         }
     }
@@ -428,15 +430,15 @@ impl Tails {
     /// were sent, and of periods in which some may have been missed.
     #[must_use]
     pub const fn progress(&self) -> &Lines {
-        &self.lines
+        &self.progress
     }
 
     /// Records that log lines written after `since` may be missing in the journal.
     fn record_gap(&mut self, now: Now, missed: Missed, since: Millis) {
-        self.lines.gaps = self.lines.gaps.saturating_add(1);
-        self.lines.gap = Some(Gap {
+        self.progress.gaps = self.progress.gaps.saturating_add(1);
+        self.progress.gap = Some(Gap {
             missed,
-            since: since.clamp(self.lines.since.min(now.wall), now.wall),
+            since: since.clamp(self.progress.since.min(now.wall), now.wall),
             until: now.wall,
         });
     }

@@ -1,26 +1,26 @@
 //! Reads a list of objects page by page, and compares it with an earlier list to find deleted objects.
 
-use super::{API_WAITS, Feed, MOST_BYTES, MOST_OBJECTS, Step};
+use super::{API_BACKOFF, Feed, MOST_BYTES, MOST_OBJECTS, Step};
 use crate::{Ask, List, Missed, Now, Object, Page, WatchPosition, backoff, sweep::Sweep};
 
 impl Feed {
     /// Prepares to read a new list of the followed objects. Forgets the comparison of the previous list with an
     /// earlier one, which was to find deleted objects.
     pub(super) fn reset_sweep(&mut self) {
-        (self.sweep, self.compared, self.after) = (None, None, None);
+        (self.sweep, self.swept_version, self.after_sweep) = (None, None, None);
     }
 
     /// Returns the request for the next page of the followed objects. If deleted objects are to be found, the pages
     /// of an earlier list are requested, too: objects that are only there were deleted.
     pub(super) fn next_page_request(&mut self, list: &List) -> Ask {
-        let limit = self.limit;
+        let limit = self.page_limit;
         if self.following.deletions
             && list.token.is_none()
             && self.sweep.is_none()
-            && let Some(above) = list.above
-            && self.compared != Some(above)
+            && let Some(synced_version) = list.above
+            && self.swept_version != Some(synced_version)
         {
-            self.sweep = Some(Sweep::new(above));
+            self.sweep = Some(Sweep::new(synced_version));
         }
         if let Some(sweep) = self
             .sweep
@@ -31,7 +31,7 @@ impl Feed {
             return Ask::Past {
                 version: sweep.version,
                 limit,
-                token: sweep.token(),
+                token: sweep.earlier_token(),
             };
         }
         self.step = Step::AwaitsAnswer;
@@ -41,42 +41,44 @@ impl Feed {
 
     /// Processes a page of the list of objects. The API server's answer had this many `bytes`.
     pub fn on_page(&mut self, now: Now, page: Page, bytes: usize) {
-        let Some(WatchPosition::Within(list)) = self.read.take() else {
+        let Some(WatchPosition::Within(list)) = self.position.take() else {
             return;
         };
         self.adapt_page_size(&page, bytes);
         if list.token.is_none() {
-            self.gap = false;
+            self.is_gap_recorded = false;
         }
-        let gone = self
+        let deleted = self
             .sweep
             .as_mut()
             .map(|sweep| sweep.add_current_page(&page));
-        self.buffer_deletions(gone.unwrap_or_default());
+        self.buffer_deletions(deleted.unwrap_or_default());
         self.finish_sweep_if_done(now);
-        let above = list.above;
-        let is_new = |object: &Object| above.is_none_or(|above| object.version > above);
+        let synced_version = list.above;
+        let is_new = |object: &Object| {
+            synced_version.is_none_or(|synced_version| object.version > synced_version)
+        };
         let newer: Vec<Object> = page.objects.into_iter().filter(is_new).collect();
-        if above.is_some() && !newer.is_empty() && !self.gap {
-            self.gap = true;
+        if synced_version.is_some() && !newer.is_empty() && !self.is_gap_recorded {
+            self.is_gap_recorded = true;
             self.record_gap(now, Missed::Replaced);
         }
         for object in newer {
             self.buffer_object(object);
         }
-        let first = list.first.unwrap_or(page.version);
+        let list_version = list.first.unwrap_or(page.version);
         let is_last = page.next.is_none();
-        let rest = WatchPosition::Within(List {
-            first: Some(first),
+        let next_page = WatchPosition::Within(List {
+            first: Some(list_version),
             token: page.next,
             ..list
         });
         match (&self.sweep, is_last) {
-            (None, true) => self.advance_to(now, WatchPosition::After(first)),
-            (None, false) => self.advance_to(now, rest),
+            (None, true) => self.advance_to(now, WatchPosition::After(list_version)),
+            (None, false) => self.advance_to(now, next_page),
             (Some(_), _) => {
-                self.after = is_last.then_some(WatchPosition::After(first));
-                self.read = Some(rest);
+                self.after_sweep = is_last.then_some(WatchPosition::After(list_version));
+                self.position = Some(next_page);
             }
         }
     }
@@ -86,11 +88,11 @@ impl Feed {
     /// answer.
     pub fn on_earlier_page(&mut self, now: Now, page: Page, bytes: usize) {
         self.adapt_page_size(&page, bytes);
-        let gone = self
+        let deleted = self
             .sweep
             .as_mut()
             .map(|sweep| sweep.add_earlier_page(page));
-        self.buffer_deletions(gone.unwrap_or_default());
+        self.buffer_deletions(deleted.unwrap_or_default());
         self.finish_sweep_if_done(now);
         self.finish_list_if_done(now);
     }
@@ -100,7 +102,7 @@ impl Feed {
     /// missing.
     pub(super) fn abandon_sweep(&mut self, now: Now) {
         self.record_gap(now, Missed::Deletions);
-        self.compared = self.sweep.take().map(|sweep| sweep.version);
+        self.swept_version = self.sweep.take().map(|sweep| sweep.version);
         self.step = Step::Continue;
         self.finish_list_if_done(now);
     }
@@ -109,10 +111,10 @@ impl Feed {
     /// `token`, the list goes on with it. Otherwise the source lists all objects again, and takes those that have
     /// changed since the forgotten version.
     pub(super) fn on_version_expired(&mut self, now: Now, token: Option<Box<str>>, jitter: f64) {
-        let goes_on = token.is_some();
-        let list = match self.read.take() {
+        let can_continue = token.is_some();
+        let list = match self.position.take() {
             Some(WatchPosition::Within(list)) => List {
-                first: list.first.filter(|_| goes_on),
+                first: list.first.filter(|_| can_continue),
                 token,
                 ..list
             },
@@ -122,37 +124,40 @@ impl Feed {
             },
             None => List::default(),
         };
-        if goes_on && self.sweep.is_some() {
-            self.read = Some(WatchPosition::Within(list));
+        if can_continue && self.sweep.is_some() {
+            self.position = Some(WatchPosition::Within(list));
         } else {
             self.reset_sweep();
             self.advance_to(now, WatchPosition::Within(list));
         }
         self.step = Step::Continue;
-        if !goes_on {
-            self.forgotten = self.forgotten.saturating_add(1);
+        if !can_continue {
+            self.expirations = self.expirations.saturating_add(1);
         }
         // The second time in a row: the server forgets versions faster than it lists the objects.
-        if self.forgotten > 1 {
-            let wait = backoff(self.forgotten, API_WAITS, jitter);
-            self.step = Step::Waits(now.instant + wait);
+        if self.expirations > 1 {
+            let wait = backoff(self.expirations, API_BACKOFF, jitter);
+            self.step = Step::Waiting(now.instant + wait);
         }
     }
 
     /// Sets how many objects to request with the next page of a list, by the size of the objects in this page.
     fn adapt_page_size(&mut self, page: &Page, bytes: usize) {
-        (self.failures, self.trouble) = (0, None);
+        (self.api_failures, self.api_trouble) = (0, None);
         self.step = Step::Continue;
         if !page.objects.is_empty() {
-            let each = (bytes / page.objects.len()).max(1);
-            self.limit = (MOST_BYTES / each).clamp(1, MOST_OBJECTS);
+            let object_bytes = (bytes / page.objects.len()).max(1);
+            self.page_limit = (MOST_BYTES / object_bytes).clamp(1, MOST_OBJECTS);
         }
     }
 
     fn buffer_deletions(&mut self, objects: Vec<Object>) {
         for object in objects {
-            let gone = true;
-            self.buffer_object(Object { gone, ..object });
+            let deleted = true;
+            self.buffer_object(Object {
+                gone: deleted,
+                ..object
+            });
         }
     }
 
@@ -161,12 +166,12 @@ impl Feed {
     /// have reported objects that were created after the earlier list and deleted before the current one, so that
     /// neither has them.
     fn finish_sweep_if_done(&mut self, now: Now) {
-        let Some(sweep) = self.sweep.take_if(|sweep| sweep.is_over()) else {
+        let Some(sweep) = self.sweep.take_if(|sweep| sweep.is_done()) else {
             return;
         };
-        self.compared = Some(sweep.version);
-        let inherited = self.inherited.as_ref();
-        if inherited.is_some_and(|place| place.newest() == sweep.version) {
+        self.swept_version = Some(sweep.version);
+        let inherited = self.inherited_position.as_ref();
+        if inherited.is_some_and(|position| position.newest() == sweep.version) {
             self.record_gap(now, Missed::Deletions);
         }
     }
@@ -175,9 +180,9 @@ impl Feed {
     /// ones is over.
     fn finish_list_if_done(&mut self, now: Now) {
         if self.sweep.is_none()
-            && let Some(after) = self.after.take()
+            && let Some(position) = self.after_sweep.take()
         {
-            self.advance_to(now, after);
+            self.advance_to(now, position);
         }
     }
 }

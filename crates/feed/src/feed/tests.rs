@@ -107,10 +107,10 @@ impl Bench {
     fn append_batch(&mut self) -> Vec<Version> {
         let batch = self.feed.take_batch().unwrap_or_default();
         self.feed.on_appended(self.now(), 0);
-        batch.iter().map(|one| one.version).collect()
+        batch.iter().map(|object| object.version).collect()
     }
 
-    fn place(&self) -> Option<&WatchPosition> {
+    fn position(&self) -> Option<&WatchPosition> {
         self.feed.progress().place.as_ref()
     }
 }
@@ -120,20 +120,20 @@ fn initial_skip_watches_from_now() {
     let mut bench = Bench::new(Initial::Skip, Progress::default());
     assert_eq!(bench.feed.standing(), FeedState::Begins);
     bench.answer_version(40);
-    assert_eq!(bench.place(), Some(&WatchPosition::After(40)));
+    assert_eq!(bench.position(), Some(&WatchPosition::After(40)));
     bench.open_watch(40);
     bench.receive(WatchEvent::Put(object("a", 41)));
     bench.receive(WatchEvent::Put(object("b", 43)));
     assert_eq!(
-        bench.place(),
+        bench.position(),
         Some(&WatchPosition::After(40)),
         "nothing is told yet"
     );
     assert_eq!(bench.append_batch(), [41, 43]);
-    assert_eq!(bench.place(), Some(&WatchPosition::After(43)));
+    assert_eq!(bench.position(), Some(&WatchPosition::After(43)));
     assert_eq!(bench.feed.progress().told, 2);
     bench.receive(WatchEvent::Bookmark(60));
-    assert_eq!(bench.place(), Some(&WatchPosition::After(60)));
+    assert_eq!(bench.position(), Some(&WatchPosition::After(60)));
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn initial_emit_lists_then_watches() {
     bench.answer_page(Some("t1"), page(vec![object("c", 3)], 41, Some("t2")));
     assert_eq!(bench.feed.take_batch(), None, "one batch at a time");
     bench.feed.on_appended(bench.now(), 0);
-    let Some(WatchPosition::Within(list)) = bench.place() else {
+    let Some(WatchPosition::Within(list)) = bench.position() else {
         panic!("{:?}", bench.feed)
     };
     assert_eq!((list.first, list.token.as_deref()), (Some(41), Some("t1")));
@@ -220,7 +220,7 @@ fn expired_version_relists_newer_objects() {
         bench.fail(Failure::Forgotten { token: None });
         let objects = std::iter::once(object("a", 12)).chain(newer.clone());
         bench.answer_page(None, page(objects.collect(), 91, None));
-        let versions: Vec<_> = newer.iter().map(|one| one.version).collect();
+        let versions: Vec<_> = newer.iter().map(|object| object.version).collect();
         assert_eq!(bench.append_batch(), versions);
         bench.open_watch(91);
         assert_eq!(bench.feed.progress().gaps, gaps);
@@ -267,7 +267,7 @@ fn quiet_watch_advances_without_bookmarks() {
         bench.open_watch(from);
         bench.clock.advance(WATCH);
         bench.feed.on_watch_ended(bench.now(), 0.5);
-        assert_eq!(bench.place(), Some(&WatchPosition::After(current)));
+        assert_eq!(bench.position(), Some(&WatchPosition::After(current)));
     }
     assert_eq!(bench.feed.progress().gaps, 0);
 }
@@ -310,7 +310,7 @@ fn lasting_outage_backs_off_and_is_reported() {
         waits.is_sorted() && waits[0] < Duration::from_millis(200),
         "{waits:?}"
     );
-    assert_eq!(waits[7], API_WAITS.1.mul_f64(0.875));
+    assert_eq!(waits[7], API_BACKOFF.1.mul_f64(0.875));
     let lost = Trouble::Lost("refused".to_owned());
     assert_eq!(bench.feed.standing(), FeedState::Stands(lost));
     bench.answer_version(40);
@@ -455,7 +455,7 @@ fn deletions_survive_an_expired_version() {
     bench
         .feed
         .on_earlier_page(now, page(vec![object("d", 5)], 41, None), 100);
-    assert!(matches!(bench.place(), Some(WatchPosition::Within(list)) if list.token.is_none()));
+    assert!(matches!(bench.position(), Some(WatchPosition::Within(list)) if list.token.is_none()));
     assert_eq!(bench.feed.take_batch().unwrap()[0].id(), "object/d/deleted");
     bench.feed.on_appended(bench.now(), 0);
     bench.answer_page(Some("t"), page(Vec::new(), 60, None));

@@ -15,9 +15,9 @@ pub(super) const GRANTED_AFTER: Duration = Duration::from_secs(2);
 
 impl Feed {
     /// Records that a watch has begun.
-    pub const fn on_watch_opened(&mut self, since: Instant) {
-        self.step = Step::Watches {
-            since,
+    pub const fn on_watch_opened(&mut self, opened_at: Instant) {
+        self.step = Step::Watching {
+            opened_at,
             has_events: false,
         };
     }
@@ -25,22 +25,22 @@ impl Feed {
     /// Returns the version after which a watch has to continue.
     #[must_use]
     pub fn resume_version(&self) -> Version {
-        self.read.as_ref().map_or(0, WatchPosition::newest)
+        self.position.as_ref().map_or(0, WatchPosition::newest)
     }
 
     /// Checks how long a watch has been open without a change. After `GRANTED_AFTER`, the API server has accepted it,
     /// since a refusal comes sooner.
     pub fn on_tick(&mut self, now: Instant) {
-        if let Step::Watches { since, .. } = self.step
-            && now.saturating_duration_since(since) >= GRANTED_AFTER
+        if let Step::Watching { opened_at, .. } = self.step
+            && now.saturating_duration_since(opened_at) >= GRANTED_AFTER
         {
             self.mark_watch_granted();
         }
     }
 
     /// Processes a change from the watch. An error ends the watch.
-    pub fn on_watch_event(&mut self, now: Now, change: WatchEvent, jitter: f64) {
-        match change {
+    pub fn on_watch_event(&mut self, now: Now, event: WatchEvent, jitter: f64) {
+        match event {
             WatchEvent::Added(object) | WatchEvent::Put(object) => {
                 let version = object.version;
                 self.buffer_object(object);
@@ -69,19 +69,23 @@ impl Feed {
     /// Kubernetes keeps no `events` in its watch cache. So their watches have no bookmarks, and one from a
     /// forgotten version may end at once instead of an error 410.
     pub fn on_watch_ended(&mut self, now: Now, jitter: f64) {
-        let Step::Watches { since, has_events } = self.step else {
+        let Step::Watching {
+            opened_at,
+            has_events,
+        } = self.step
+        else {
             return;
         };
-        let lasted = now.instant.saturating_duration_since(since);
-        if !has_events && lasted < GRANTED_AFTER {
+        let duration = now.instant.saturating_duration_since(opened_at);
+        if !has_events && duration < GRANTED_AFTER {
             self.on_failure(now, Failure::Forgotten { token: None }, jitter);
-        } else if lasted.abs_diff(WATCH) <= TOLERANCE {
-            self.failures = 0;
+        } else if duration.abs_diff(WATCH) <= TOLERANCE {
+            self.api_failures = 0;
             self.step = Step::Continue;
             if !has_events {
                 // Nothing has changed up to the version that was current before the watch.
-                self.advance_watch(now, self.current);
-                self.step = Step::Look;
+                self.advance_watch(now, self.server_version);
+                self.step = Step::GetVersion;
             }
         } else {
             let message = "it ended a watch out of time".to_owned();
@@ -92,13 +96,13 @@ impl Feed {
 
     /// Records that the API server has allowed the source to watch its objects.
     fn mark_watch_granted(&mut self) {
-        self.granted = true;
-        (self.trouble, self.forgotten) = (None, 0);
+        self.is_watch_granted = true;
+        (self.api_trouble, self.expirations) = (None, 0);
     }
 
     /// Records that the watch has sent every change up to this version.
     fn advance_watch(&mut self, now: Now, version: Version) {
-        if let Step::Watches { has_events, .. } = &mut self.step {
+        if let Step::Watching { has_events, .. } = &mut self.step {
             *has_events = true;
         }
         self.mark_watch_granted();

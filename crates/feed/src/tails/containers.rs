@@ -3,19 +3,24 @@
 use base::Millis;
 
 use super::{
-    CROWDED_EVERY, Container, ContainerLog, Last, MOST_CONTAINERS, MOST_ENDED, MOST_KNOWN, Missed,
-    Now, Step, Tail, Tails,
+    Container, ContainerLog, Last, MAX_ENDED, MAX_FOLLOWED, MAX_KNOWN, Missed, Now,
+    REPORT_OVERFLOW_EVERY, Step, Tail, Tails,
 };
 use crate::Gap;
 
 impl Tail {
-    /// Creates the state of a container whose log can be followed. `stored` is the container's last log line in the
-    /// journal. `ended` is the restart count of the last run of which the journal has the whole log.
-    fn new(pod: Box<str>, logged: ContainerLog, stored: Option<Last>, ended: Option<u32>) -> Self {
-        let stored = stored.map(|last| {
-            let is_present = logged.has_written(last.mark.nanos);
-            let restarts = if is_present {
-                last.restarts.max(logged.restarts)
+    /// Creates the state of a container whose log can be followed. `last_stored` is the container's last log line in the
+    /// journal. `completed_run` is the restart count of the last run of which the journal has the whole log.
+    fn new(
+        pod: Box<str>,
+        status: ContainerLog,
+        last_stored: Option<Last>,
+        completed_run: Option<u32>,
+    ) -> Self {
+        let last_stored = last_stored.map(|last| {
+            let is_current_run = status.is_from_current_run(last.mark.nanos);
+            let restarts = if is_current_run {
+                last.restarts.max(status.restarts)
             } else {
                 last.restarts
             };
@@ -23,17 +28,17 @@ impl Tail {
         });
         Self {
             pod,
-            logged,
-            followed: stored.is_some(),
-            seen: true,
-            gone: false,
-            stored,
-            read: stored,
-            done: ended,
-            followed_to_end: ended,
-            ended: false,
+            status,
+            is_followed: last_stored.is_some(),
+            is_listed: true,
+            is_deleted: false,
+            last_stored,
+            last_read: last_stored,
+            completed_run,
+            followed_to_end: completed_run,
+            is_at_end: false,
             step: Step::Idle,
-            held: Vec::new(),
+            held_lines: Vec::new(),
             failures: 0,
         }
     }
@@ -41,61 +46,65 @@ impl Tail {
     /// Returns which run of the container was last read, as its restart count; `None`: no log of the container was
     /// read yet.
     fn last_run_read(&self) -> Option<u32> {
-        self.done.max(self.read.map(|last| last.restarts))
+        self.completed_run
+            .max(self.last_read.map(|last| last.restarts))
     }
 
     /// Returns the restart count of the container's run whose log is to be read next; `None`: all logs were read.
     pub(super) fn next_run_to_read(&self) -> Option<u32> {
-        let current = self.logged.restarts;
-        if self.logged.has_previous
+        let current = self.status.restarts;
+        if self.status.has_previous
             && let Some(previous) = current.checked_sub(1)
-            && self.done.is_none_or(|done| done < previous)
+            && self.completed_run.is_none_or(|done| done < previous)
             && self
                 .last_run_read()
-                .is_none_or(|reached| reached <= previous)
+                .is_none_or(|last_run| last_run <= previous)
         {
             return Some(previous);
         }
-        (self.done != Some(current)).then_some(current)
+        (self.completed_run != Some(current)).then_some(current)
     }
 
     /// Returns the time from which log lines of the container may be missing, if the log of one of its runs can't
     /// be read any more; `unread` is that run's restart count. It is the time of the last line that was read from
     /// the container. If none was, it is the start of that run, or, if that isn't known, `beginning`, when the
     /// Ingestor began to follow logs.
-    pub(super) fn read_until(&self, unread: u32, beginning: Millis) -> Millis {
-        let began = self.logged.began.filter(|_| unread == self.logged.restarts);
-        let began = began.map(|second| Millis(second * 1_000));
-        let read = self.read.map(|last| last.mark.millis());
-        read.or(began).unwrap_or(beginning)
+    pub(super) fn gap_start(&self, unread_run: u32, fallback: Millis) -> Millis {
+        let started_at = self
+            .status
+            .started_at
+            .filter(|_| unread_run == self.status.restarts);
+        let started_at = started_at.map(|second| Millis(second * 1_000));
+        let last_line = self.last_read.map(|last| last.mark.millis());
+        last_line.or(started_at).unwrap_or(fallback)
     }
 
     /// Returns whether all log lines of the container were read, so that none is missing if the log is gone.
-    fn is_read(&self) -> bool {
-        self.ended || self.done == Some(self.logged.restarts)
+    fn is_fully_read(&self) -> bool {
+        self.is_at_end || self.completed_run == Some(self.status.restarts)
     }
 
     /// Returns whether log lines are lost because an earlier run of the container was not read to its end.
     /// `restarts` is the restart count of the run whose log can be read next.
-    pub(super) fn has_skipped(&self, restarts: u32) -> bool {
-        let Some(reached) = self.last_run_read() else {
+    pub(super) fn has_unread_run_before(&self, restarts: u32) -> bool {
+        let Some(last_run) = self.last_run_read() else {
             return false;
         };
-        let next = if self.done == Some(reached) {
-            reached + 1
+        let expected_run = if self.completed_run == Some(last_run) {
+            last_run + 1
         } else {
-            reached
+            last_run
         };
-        restarts > next
+        restarts > expected_run
     }
 }
 
 impl Tails {
-    /// Marks all containers of a Pod as ended, if the Pod has ended (`is_over`) or was deleted (`gone`). The Pod's
+    /// Marks all containers of a Pod as ended, if the Pod has ended (`is_finished`) or was deleted (`is_deleted`). The Pod's
     /// status doesn't always show that: that of an evicted Pod names no containers any more, and that of a Pod on a
     /// lost node still shows them as running.
-    pub(super) fn update_pod_phase(&mut self, uid: &str, is_over: bool, gone: bool) {
-        if !is_over && !gone {
+    pub(super) fn update_pod_phase(&mut self, uid: &str, is_finished: bool, is_deleted: bool) {
+        if !is_finished && !is_deleted {
             return;
         }
         let first = Container {
@@ -103,18 +112,18 @@ impl Tails {
             name: "".into(),
         };
         let tails = self.tails.range_mut(first..);
-        let mut over = Vec::new();
+        let mut finished = Vec::new();
         for (container, tail) in tails.take_while(|(container, _)| *container.pod == *uid) {
-            (tail.gone, tail.seen) = (tail.gone || gone, true);
-            if is_over && !tail.logged.is_over {
-                (tail.logged.runs, tail.logged.is_over) = (false, true);
-                if matches!(tail.step, Step::Waits(_)) {
+            (tail.is_deleted, tail.is_listed) = (tail.is_deleted || is_deleted, true);
+            if is_finished && !tail.status.is_finished {
+                (tail.status.is_running, tail.status.is_finished) = (false, true);
+                if matches!(tail.step, Step::Waiting(_)) {
                     tail.step = Step::Idle;
                 }
-                over.push(container.clone());
+                finished.push(container.clone());
             }
         }
-        for container in over {
+        for container in finished {
             self.unfollow_if_finished(&container);
         }
     }
@@ -123,20 +132,20 @@ impl Tails {
         &mut self,
         container: Container,
         pod: &str,
-        logged: ContainerLog,
-        gone: bool,
+        status: ContainerLog,
+        is_deleted: bool,
     ) {
         if let Some(tail) = self.tails.get_mut(&container) {
-            if tail.logged != logged && matches!(tail.step, Step::Waits(_)) {
+            if tail.status != status && matches!(tail.step, Step::Waiting(_)) {
                 tail.step = Step::Idle;
             }
-            tail.ended &= tail.logged.restarts == logged.restarts;
-            (tail.logged, tail.gone, tail.seen) = (logged, gone, true);
+            tail.is_at_end &= tail.status.restarts == status.restarts;
+            (tail.status, tail.is_deleted, tail.is_listed) = (status, is_deleted, true);
             self.unfollow_if_finished(&container);
-        } else if !gone && self.tails.len() < MOST_KNOWN {
-            let stored = self.lines.last.get(&container).copied();
-            let ended = self.lines.ended.get(&container).copied();
-            let tail = Tail::new(pod.into(), logged, stored, ended);
+        } else if !is_deleted && self.tails.len() < MAX_KNOWN {
+            let stored = self.progress.last.get(&container).copied();
+            let ended = self.progress.ended.get(&container).copied();
+            let tail = Tail::new(pod.into(), status, stored, ended);
             self.tails.insert(container, tail);
         }
     }
@@ -145,7 +154,7 @@ impl Tails {
     pub fn relist_pods(&mut self) {
         self.is_pod_list_complete = false;
         for tail in self.tails.values_mut() {
-            tail.seen = false;
+            tail.is_listed = false;
         }
     }
 
@@ -155,15 +164,15 @@ impl Tails {
         if std::mem::replace(&mut self.is_pod_list_complete, true) {
             return;
         }
-        let last = self.lines.last.iter();
-        let lost = last.filter(|(container, _)| !self.tails.contains_key(*container));
-        let lost = lost.map(|(_, last)| last.mark.millis()).min();
+        let last = self.progress.last.iter();
+        let lost_since = last.filter(|(container, _)| !self.tails.contains_key(*container));
+        let lost_since = lost_since.map(|(_, last)| last.mark.millis()).min();
         self.prune_progress();
-        if let Some(lost) = lost {
-            self.record_gap(now, Missed::Lines, lost);
+        if let Some(lost_since) = lost_since {
+            self.record_gap(now, Missed::Lines, lost_since);
         }
         for tail in self.tails.values_mut() {
-            tail.gone |= !tail.seen;
+            tail.is_deleted |= !tail.is_listed;
         }
         self.drop_deleted_pods(now);
     }
@@ -173,21 +182,25 @@ impl Tails {
     pub(super) fn prune_progress(&mut self) {
         if self.is_pod_list_complete {
             let tails = &self.tails;
-            let there = |container: &Container| tails.contains_key(container);
-            self.lines.last.retain(|container, _| there(container));
-            self.lines.ended.retain(|container, _| there(container));
+            let is_known = |container: &Container| tails.contains_key(container);
+            self.progress
+                .last
+                .retain(|container, _| is_known(container));
+            self.progress
+                .ended
+                .retain(|container, _| is_known(container));
         }
     }
 
     /// Forgets the containers of deleted Pods, since their logs have no more lines. A container whose log is still
     /// being read is forgotten when the log ends.
     pub(super) fn drop_deleted_pods(&mut self, now: Now) {
-        let left = self.tails.iter().filter(|(_, tail)| {
-            let reads = matches!(tail.step, Step::Reads { .. });
-            tail.gone && !reads
+        let deleted = self.tails.iter().filter(|(_, tail)| {
+            let is_reading = matches!(tail.step, Step::Reading { .. });
+            tail.is_deleted && !is_reading
         });
-        let left: Vec<Container> = left.map(|(container, _)| container.clone()).collect();
-        for container in left {
+        let deleted: Vec<Container> = deleted.map(|(container, _)| container.clone()).collect();
+        for container in deleted {
             self.drop_if_deleted(now, &container);
         }
     }
@@ -195,14 +208,14 @@ impl Tails {
     /// Forgets a container of a deleted Pod, unless its log is still being read. If some of its lines were never
     /// read, records that they are missing.
     pub(super) fn drop_if_deleted(&mut self, now: Now, container: &Container) {
-        let Some(tail) = self.tails.get(container).filter(|tail| tail.gone) else {
+        let Some(tail) = self.tails.get(container).filter(|tail| tail.is_deleted) else {
             return;
         };
         // For containers without a place, `Missed::Containers` was reported already.
-        let has_place = tail.followed || self.crowded.is_none();
-        if has_place && !tail.is_read() {
-            let unread = tail.next_run_to_read().unwrap_or(tail.logged.restarts);
-            let since = tail.read_until(unread, self.lines.since);
+        let has_slot = tail.is_followed || self.overflow_since.is_none();
+        if has_slot && !tail.is_fully_read() {
+            let unread = tail.next_run_to_read().unwrap_or(tail.status.restarts);
+            let since = tail.gap_start(unread, self.progress.since);
             self.record_gap(now, Missed::Lines, since);
         }
         self.tails.remove(container);
@@ -217,26 +230,28 @@ impl Tails {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let restarts = tail.logged.restarts;
-        let is_stored = tail.read.map(|last| last.mark) == tail.stored.map(|last| last.mark);
-        let is_over = tail.logged.is_over && tail.done == Some(restarts) && is_stored;
-        if tail.followed && is_over && self.lines.ended.len() < MOST_ENDED {
-            tail.followed = false;
-            self.lines.last.remove(container);
-            self.lines.ended.insert(container.clone(), restarts);
+        let restarts = tail.status.restarts;
+        let is_stored =
+            tail.last_read.map(|last| last.mark) == tail.last_stored.map(|last| last.mark);
+        let is_finished =
+            tail.status.is_finished && tail.completed_run == Some(restarts) && is_stored;
+        if tail.is_followed && is_finished && self.progress.ended.len() < MAX_ENDED {
+            tail.is_followed = false;
+            self.progress.last.remove(container);
+            self.progress.ended.insert(container.clone(), restarts);
             self.needs_scan = true;
         }
     }
 
     /// Repeats from time to time the report that there are more containers than the source can follow. All these
     /// reports are about one gap (a period with missing events), which gets longer.
-    pub(super) fn extend_crowded_gap(&mut self, now: Now) {
+    pub(super) fn extend_overflow_gap(&mut self, now: Now) {
         // Another gap is shown for as long before it gives way.
-        let reported = self.lines.gap.map_or(0, |gap| gap.until.0);
-        if let Some(since) = self.crowded
-            && now.wall.0.saturating_sub(reported) >= CROWDED_EVERY
+        let reported_at = self.progress.gap.map_or(0, |gap| gap.until.0);
+        if let Some(since) = self.overflow_since
+            && now.wall.0.saturating_sub(reported_at) >= REPORT_OVERFLOW_EVERY
         {
-            self.lines.gap = Some(Gap {
+            self.progress.gap = Some(Gap {
                 missed: Missed::Containers,
                 since,
                 until: now.wall,
@@ -247,37 +262,37 @@ impl Tails {
     /// Returns the container whose log is to be read next, with its restart count. Only a limited number of an
     /// Ingestor's containers are followed at once. If there is room for more, this also chooses some of the others.
     pub(super) fn next_container(&mut self, now: Now) -> Option<(Container, u32)> {
-        let places = self.tails.values().filter(|tail| tail.followed).count();
+        let followed = self.tails.values().filter(|tail| tail.is_followed).count();
         // Until the list of Pods is complete, containers that haven't appeared yet keep their places in the
         // status.
-        let last = self.lines.last.keys();
+        let last = self.progress.last.keys();
         let unseen = last.filter(|container| !self.tails.contains_key(*container));
-        let mut free = MOST_CONTAINERS.saturating_sub(places + unseen.count());
-        let mut is_crowded = false;
-        let mut found = None;
+        let mut free_slots = MAX_FOLLOWED.saturating_sub(followed + unseen.count());
+        let mut overflows = false;
+        let mut next = None;
         for (container, tail) in &mut self.tails {
             let Some(restarts) = tail.next_run_to_read() else {
                 continue;
             };
-            if !tail.followed {
-                is_crowded |= free == 0;
-                tail.followed = free > 0;
-                free = free.saturating_sub(1);
+            if !tail.is_followed {
+                overflows |= free_slots == 0;
+                tail.is_followed = free_slots > 0;
+                free_slots = free_slots.saturating_sub(1);
             }
-            let is_free = match tail.step {
+            let is_due = match tail.step {
                 Step::Idle => true,
-                Step::Waits(until) => until <= now.instant,
-                Step::Reads { .. } => false,
+                Step::Waiting(until) => until <= now.instant,
+                Step::Reading { .. } => false,
             };
-            if found.is_none() && tail.followed && is_free {
-                found = Some((container.clone(), restarts));
+            if next.is_none() && tail.is_followed && is_due {
+                next = Some((container.clone(), restarts));
             }
         }
-        if is_crowded && self.crowded.is_none() {
+        if overflows && self.overflow_since.is_none() {
             self.record_gap(now, Missed::Containers, now.wall);
         }
-        let since = self.crowded.unwrap_or(now.wall);
-        self.crowded = is_crowded.then_some(since);
-        found
+        let since = self.overflow_since.unwrap_or(now.wall);
+        self.overflow_since = overflows.then_some(since);
+        next
     }
 }

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use super::{
-    CHECK_EVERY, Container, DENIED_WAIT, ENDED_WAITS, FAILING_FROM, Last, Line, Log, MOST_HELD,
-    MOST_HELD_BYTES, Mark, NEAR, Step, Tail, Tails, Unread, WAITS,
+    Container, DENIED_WAIT, ENDED_BACKOFF, FAILING_FROM, FAILURE_BACKOFF, Last, Line, Log,
+    MAX_HELD, MAX_HELD_BYTES, Mark, PROBE_EVERY, REORDER_NANOS, Step, Tail, Tails, Unread,
 };
 use crate::{Missed, Now, backoff};
 
@@ -16,40 +16,40 @@ type Waits = (Duration, Duration);
 impl Tails {
     /// Returns the next log to read from the API server, if there is one.
     pub fn next_log(&mut self, now: Now) -> Option<Log> {
-        let wakeup = self.wakeup.is_some_and(|at| at <= now.instant);
-        if !(self.needs_scan || wakeup) {
+        let is_scan_due = self.scan_at.is_some_and(|at| at <= now.instant);
+        if !(self.needs_scan || is_scan_due) {
             return None;
         }
-        let reads = |tail: &Tail| matches!(tail.step, Step::Reads { .. });
+        let is_reading = |tail: &Tail| matches!(tail.step, Step::Reading { .. });
         // After a denial, a single log is opened first, to see whether the right is there again.
-        let is_held = self.denied && self.tails.values().any(reads);
-        if is_held {
+        let is_probing = self.is_denied && self.tails.values().any(is_reading);
+        if is_probing {
             // What becomes of that one says when to go on.
-            (self.needs_scan, self.wakeup) = (false, None);
+            (self.needs_scan, self.scan_at) = (false, None);
             return None;
         }
         let Some((container, restarts)) = self.next_container(now) else {
             self.schedule_wakeup();
             return None;
         };
-        let since = self.lines.since.0.saturating_mul(1_000_000);
+        let since = self.progress.since.0.saturating_mul(1_000_000);
         let tail = self.tails.get_mut(&container)?;
-        let skipped = tail.has_skipped(restarts);
-        let skipped =
-            skipped.then(|| tail.read_until(restarts.saturating_sub(1), self.lines.since));
-        let skip_until = tail.read.filter(|last| last.restarts == restarts);
+        let gap_start = tail.has_unread_run_before(restarts);
+        let gap_start =
+            gap_start.then(|| tail.gap_start(restarts.saturating_sub(1), self.progress.since));
+        let skip_until = tail.last_read.filter(|last| last.restarts == restarts);
         let skip_until = skip_until.map(|last| last.mark);
         let from = skip_until.map_or(since, |mark| mark.nanos);
-        let is_current = tail.logged.restarts == restarts;
-        let follows = is_current && tail.logged.runs;
-        tail.held.clear();
-        tail.step = Step::Reads {
+        let is_current = tail.status.restarts == restarts;
+        let follows = is_current && tail.status.is_running;
+        tail.held_lines.clear();
+        tail.step = Step::Reading {
             restarts,
             follows,
             skip_until,
             last: None,
             breaks_off: false,
-            before: tail.read,
+            before: tail.last_read,
         };
         let log = Log {
             pod: tail.pod.clone(),
@@ -58,7 +58,7 @@ impl Tails {
             since: from.div_euclid(1_000_000_000),
             container,
         };
-        if let Some(since) = skipped {
+        if let Some(since) = gap_start {
             self.record_gap(now, Missed::Lines, since);
         }
         Some(log)
@@ -67,21 +67,21 @@ impl Tails {
     /// Records that there is no log to read now. The source looks again when something changes, such as a Pod, or
     /// when the wait for a log is over.
     fn schedule_wakeup(&mut self) {
-        let followed = self.tails.values().filter(|tail| tail.followed);
-        self.failing = followed.clone().any(|tail| tail.failures >= FAILING_FROM);
-        let waits = followed.filter_map(|tail| match tail.step {
-            Step::Waits(until) if tail.next_run_to_read().is_some() => Some(until),
-            Step::Idle | Step::Waits(_) | Step::Reads { .. } => None,
+        let followed = self.tails.values().filter(|tail| tail.is_followed);
+        self.is_failing = followed.clone().any(|tail| tail.failures >= FAILING_FROM);
+        let bounds = followed.filter_map(|tail| match tail.step {
+            Step::Waiting(until) if tail.next_run_to_read().is_some() => Some(until),
+            Step::Idle | Step::Waiting(_) | Step::Reading { .. } => None,
         });
-        (self.needs_scan, self.wakeup) = (false, waits.min());
+        (self.needs_scan, self.scan_at) = (false, bounds.min());
     }
 
     /// Records that a log was opened, which shows that the right to read logs is there.
     pub fn on_log_opened(&mut self, container: &Container) {
-        self.needs_scan |= self.denied;
-        self.denied = false;
+        self.needs_scan |= self.is_denied;
+        self.is_denied = false;
         if let Some(tail) = self.tails.get_mut(container)
-            && matches!(tail.step, Step::Reads { follows: true, .. })
+            && matches!(tail.step, Step::Reading { follows: true, .. })
         {
             tail.failures = 0;
         }
@@ -92,7 +92,7 @@ impl Tails {
     pub fn on_line(&mut self, now: Now, container: &Container, line: &Bytes, is_cut: bool) {
         let parsed = parse_line(line);
         if let Some(tail) = self.tails.get_mut(container)
-            && let Step::Reads { breaks_off, .. } = &mut tail.step
+            && let Step::Reading { breaks_off, .. } = &mut tail.step
         {
             *breaks_off = parsed.is_none();
         }
@@ -100,11 +100,11 @@ impl Tails {
             return;
         };
         self.correct_restart_count(now, container, nanos);
-        let since = self.lines.since.0.saturating_mul(1_000_000);
+        let since = self.progress.since.0.saturating_mul(1_000_000);
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let Step::Reads {
+        let Step::Reading {
             restarts,
             skip_until,
             last,
@@ -113,8 +113,8 @@ impl Tails {
         else {
             return;
         };
-        let same = last.filter(|last| last.nanos == nanos);
-        let number = same.map_or(0, |last| last.number.saturating_add(1));
+        let same_time = last.filter(|last| last.nanos == nanos);
+        let number = same_time.map_or(0, |last| last.number.saturating_add(1));
         let mark = Mark { nanos, number };
         *last = Some(mark);
         let restarts = *restarts;
@@ -126,24 +126,24 @@ impl Tails {
             text,
             is_cut,
         };
-        let Some(sought) = *skip_until else {
+        let Some(resume_mark) = *skip_until else {
             if nanos >= since {
                 self.buffer_line(now, line);
             }
             return;
         };
-        if mark <= sought {
-            if mark == sought {
+        if mark <= resume_mark {
+            if mark == resume_mark {
                 *skip_until = None;
-                tail.held.clear();
+                tail.held_lines.clear();
             }
             return;
         }
-        tail.held.push(line);
+        tail.held_lines.push(line);
         // What a container writes to its two outputs may lie in another order than its times, by moments.
-        let is_near = nanos.saturating_sub(sought.nanos) < NEAR;
-        let bytes: usize = tail.held.iter().map(|line| line.text.len()).sum();
-        if !is_near || tail.held.len() >= MOST_HELD || bytes >= MOST_HELD_BYTES {
+        let is_near = nanos.saturating_sub(resume_mark.nanos) < REORDER_NANOS;
+        let bytes: usize = tail.held_lines.iter().map(|line| line.text.len()).sum();
+        if !is_near || tail.held_lines.len() >= MAX_HELD || bytes >= MAX_HELD_BYTES {
             *skip_until = None;
             self.release_held_lines(now, container);
         }
@@ -156,9 +156,9 @@ impl Tails {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let present = tail.logged.restarts;
-        let is_new = tail.logged.has_written(nanos);
-        let Step::Reads {
+        let current_run = tail.status.restarts;
+        let is_current_run = tail.status.is_from_current_run(nanos);
+        let Step::Reading {
             restarts,
             skip_until,
             ..
@@ -166,22 +166,22 @@ impl Tails {
         else {
             return;
         };
-        if *restarts >= present || !is_new {
+        if *restarts >= current_run || !is_current_run {
             return;
         }
-        let is_whole = tail.followed_to_end.max(tail.done) >= Some(*restarts);
-        let read = tail
-            .read
-            .map_or(self.lines.since, |last| last.mark.millis());
-        *restarts = present;
+        let was_fully_read = tail.followed_to_end.max(tail.completed_run) >= Some(*restarts);
+        let gap_start = tail
+            .last_read
+            .map_or(self.progress.since, |last| last.mark.millis());
+        *restarts = current_run;
         // The last line that was read stands in the log of the previous start.
         *skip_until = None;
-        for line in std::mem::take(&mut tail.held) {
-            let restarts = present;
+        for line in std::mem::take(&mut tail.held_lines) {
+            let restarts = current_run;
             self.buffer_line(now, Line { restarts, ..line });
         }
-        if !is_whole {
-            self.record_gap(now, Missed::Lines, read);
+        if !was_fully_read {
+            self.record_gap(now, Missed::Lines, gap_start);
         }
     }
 
@@ -192,8 +192,8 @@ impl Tails {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let since = tail.read_until(tail.logged.restarts, self.lines.since);
-        for line in std::mem::take(&mut tail.held) {
+        let since = tail.gap_start(tail.status.restarts, self.progress.since);
+        for line in std::mem::take(&mut tail.held_lines) {
             self.buffer_line(now, line);
         }
         self.record_gap(now, Missed::Lines, since);
@@ -202,13 +202,13 @@ impl Tails {
     fn buffer_line(&mut self, now: Now, line: Line) {
         if let Some(tail) = self.tails.get_mut(&line.container) {
             let (restarts, mark) = (line.restarts, line.mark);
-            tail.read = Some(Last { restarts, mark });
-            tail.ended = false;
+            tail.last_read = Some(Last { restarts, mark });
+            tail.is_at_end = false;
         }
         if line.is_cut {
             self.record_gap(now, Missed::TooLarge, line.mark.millis());
         }
-        self.bytes += line.text.len();
+        self.buffer_bytes += line.text.len();
         self.buffer.push(line);
     }
 
@@ -218,7 +218,7 @@ impl Tails {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let Step::Reads {
+        let Step::Reading {
             restarts,
             follows,
             skip_until,
@@ -234,12 +234,12 @@ impl Tails {
             return;
         }
         if follows {
-            tail.ended = skip_until.is_none() && restarts == tail.logged.restarts;
+            tail.is_at_end = skip_until.is_none() && restarts == tail.status.restarts;
             if skip_until.is_none() {
                 tail.followed_to_end = Some(restarts);
             }
             // Whether all was read is only known when it is read again after the container's end.
-            self.back_off(now, container, ENDED_WAITS, jitter);
+            self.back_off(now, container, ENDED_BACKOFF, jitter);
             return;
         }
         if skip_until.is_some() {
@@ -251,9 +251,9 @@ impl Tails {
         (tail.step, tail.failures) = (Step::Idle, 0);
         // Where a node dies while it answers, the API server ends the answer as if it were whole. So a log was read
         // to its end when its last line is the same as before.
-        if tail.read == before {
-            tail.ended = restarts == tail.logged.restarts;
-            tail.done = Some(restarts);
+        if tail.last_read == before {
+            tail.is_at_end = restarts == tail.status.restarts;
+            tail.completed_run = Some(restarts);
             if self.buffer.is_empty() && self.in_flight.is_none() {
                 self.clear_unstored(container);
             }
@@ -268,41 +268,43 @@ impl Tails {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let Step::Reads {
+        let Step::Reading {
             restarts, follows, ..
         } = tail.step
         else {
             return;
         };
         // Its file may be missing for a moment, and a kubelet that has just begun doesn't know its Pods yet.
-        let is_sure = tail.gone || tail.failures >= FAILING_FROM;
+        let is_permanent = tail.is_deleted || tail.failures >= FAILING_FROM;
         match why {
             Unread::Denied => self.on_denied(now),
             Unread::Quiet => {
-                self.denied = false;
+                self.is_denied = false;
                 (tail.step, tail.failures) = (Step::Idle, 0);
                 self.clear_unstored(container);
             }
-            Unread::Nothing if !follows && is_sure => {
-                (tail.done, tail.step, tail.failures) = (Some(restarts), Step::Idle, 0);
+            Unread::Nothing if !follows && is_permanent => {
+                (tail.completed_run, tail.step, tail.failures) = (Some(restarts), Step::Idle, 0);
                 // Nothing is missing where the log went after it was read to its end, as in every rollout.
-                if !tail.ended {
-                    let since = tail.read_until(restarts, self.lines.since);
+                if !tail.is_at_end {
+                    let since = tail.gap_start(restarts, self.progress.since);
                     self.record_gap(now, Missed::Lines, since);
                 }
                 self.clear_unstored(container);
                 self.unfollow_if_finished(container);
                 self.drop_if_deleted(now, container);
             }
-            Unread::Nothing | Unread::Lost => self.back_off(now, container, WAITS, jitter),
+            Unread::Nothing | Unread::Lost => {
+                self.back_off(now, container, FAILURE_BACKOFF, jitter)
+            }
         }
     }
 
-    fn back_off(&mut self, now: Now, container: &Container, waits: Waits, jitter: f64) {
+    fn back_off(&mut self, now: Now, container: &Container, bounds: Waits, jitter: f64) {
         if let Some(tail) = self.tails.get_mut(container) {
             tail.failures = tail.failures.saturating_add(1);
-            let wait = backoff(tail.failures, waits, jitter);
-            tail.step = Step::Waits(now.instant + wait);
+            let wait = backoff(tail.failures, bounds, jitter);
+            tail.step = Step::Waiting(now.instant + wait);
         }
         self.drop_if_deleted(now, container);
     }
@@ -310,30 +312,30 @@ impl Tails {
     /// Returns the Pod and the container whose log the caller should request, only to see whether this core still
     /// has the right to read logs. `None`: no such check is due now.
     pub fn container_to_probe(&mut self, now: Now) -> Option<(Box<str>, Box<str>)> {
-        let checked = *self.checked.get_or_insert(now.instant);
-        if now.instant.saturating_duration_since(checked) < CHECK_EVERY {
+        let probed_at = *self.probed_at.get_or_insert(now.instant);
+        if now.instant.saturating_duration_since(probed_at) < PROBE_EVERY {
             return None;
         }
-        self.checked = Some(now.instant);
-        self.extend_crowded_gap(now);
-        let open = |tail: &Tail| matches!(tail.step, Step::Reads { follows: true, .. });
-        let found = self.tails.iter().find(|(_, tail)| open(tail));
+        self.probed_at = Some(now.instant);
+        self.extend_overflow_gap(now);
+        let is_open = |tail: &Tail| matches!(tail.step, Step::Reading { follows: true, .. });
+        let found = self.tails.iter().find(|(_, tail)| is_open(tail));
         found.map(|(container, tail)| (tail.pod.clone(), container.name.clone()))
     }
 
     /// Stops reading all logs, since the right to read them is missing. After a while, one of them is tried again.
     pub fn on_denied(&mut self, now: Now) {
-        (self.denied, self.needs_scan) = (true, true);
+        (self.is_denied, self.needs_scan) = (true, true);
         for tail in self.tails.values_mut() {
-            tail.step = Step::Waits(now.instant + DENIED_WAIT);
+            tail.step = Step::Waiting(now.instant + DENIED_WAIT);
         }
     }
 
     /// Returns when to call `next_log` and `container_to_probe`.
     #[must_use]
     pub fn next_wakeup(&self) -> Option<Instant> {
-        let checks = self.checked.map(|at| at + CHECK_EVERY);
-        self.wakeup.into_iter().chain(checks).min()
+        let probe_at = self.probed_at.map(|at| at + PROBE_EVERY);
+        self.scan_at.into_iter().chain(probe_at).min()
     }
 }
 

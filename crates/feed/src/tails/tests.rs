@@ -9,7 +9,7 @@ use super::*;
 
 const SECOND: i64 = 1_000_000_000;
 
-fn time(nanos: i64) -> String {
+fn rfc3339(nanos: i64) -> String {
     jiff::Timestamp::from_nanosecond(i128::from(nanos))
         .unwrap()
         .to_string()
@@ -34,7 +34,7 @@ fn pod(name: &str, restarts: u32, state: &str, ended_before: bool) -> Object {
 }
 
 /// Returns the same Pod with other fields in its status.
-fn with(pod: &Object, fields: Value) -> Object {
+fn with_status(pod: &Object, fields: Value) -> Object {
     let mut body: Value = serde_json::from_slice(&pod.body).unwrap();
     let status = body["status"].as_object_mut().unwrap();
     status.extend(fields.as_object().unwrap().clone());
@@ -64,8 +64,8 @@ impl Bench {
 
     /// Returns a source that reads the log of one Pod, `web`.
     fn reading() -> Self {
-        let mut bench = Self::new(since(1));
-        bench.pods(&[pod("web", 0, "running", false)]);
+        let mut bench = Self::new(progress_since(1));
+        bench.update_pods(&[pod("web", 0, "running", false)]);
         bench.next().unwrap();
         bench
     }
@@ -77,7 +77,7 @@ impl Bench {
         }
     }
 
-    fn pods(&mut self, pods: &[Object]) {
+    fn update_pods(&mut self, pods: &[Object]) {
         self.tails.update_pods(self.now(), pods);
     }
 
@@ -86,7 +86,7 @@ impl Bench {
     }
 
     fn write_line(&mut self, name: &str, nanos: i64, text: &str) {
-        let line = format!("{} {text}", time(nanos));
+        let line = format!("{} {text}", rfc3339(nanos));
         self.tails
             .on_line(self.now(), &container(name), &line.into(), false);
     }
@@ -106,7 +106,7 @@ impl Bench {
     }
 }
 
-fn since(seconds: i64) -> Lines {
+fn progress_since(seconds: i64) -> Lines {
     Lines {
         since: Millis(seconds * 1_000),
         last: BTreeMap::new(),
@@ -119,8 +119,8 @@ fn since(seconds: i64) -> Lines {
 
 #[test]
 fn log_resumes_after_last_stored_line() {
-    let mut bench = Bench::new(since(1));
-    bench.pods(&[pod("web", 0, "running", false)]);
+    let mut bench = Bench::new(progress_since(1));
+    bench.update_pods(&[pod("web", 0, "running", false)]);
     let log = bench.next().unwrap();
     assert_eq!((log.since, log.follow, log.previous), (1, true, false));
     assert_eq!(bench.next(), None, "it is read");
@@ -132,7 +132,7 @@ fn log_resumes_after_last_stored_line() {
 
     // Another core.
     let mut bench = Bench::new(bench.tails.progress().clone());
-    bench.pods(&[pod("web", 0, "running", false)]);
+    bench.update_pods(&[pod("web", 0, "running", false)]);
     assert_eq!(bench.next().unwrap().since, 2);
     for (nanos, text) in [(7, "one"), (7, "two"), (7, "three"), (8, "four")] {
         bench.write_line("web", 2 * SECOND + nanos, text);
@@ -153,7 +153,7 @@ fn stdout_and_stderr_may_be_reordered() {
     }
     assert_eq!(bench.append_batch().len(), 2);
     let mut bench = Bench::new(bench.tails.progress().clone());
-    bench.pods(&[pod("web", 0, "running", false)]);
+    bench.update_pods(&[pod("web", 0, "running", false)]);
     bench.next().unwrap();
     for (nanos, text) in lines {
         bench.write_line("web", nanos, text);
@@ -178,8 +178,8 @@ fn a_line_that_was_rotated_away_is_a_gap() {
 
 #[test]
 fn failed_log_is_not_taken_as_empty() {
-    let mut bench = Bench::new(since(1));
-    bench.pods(&[pod("web", 0, "terminated", false)]);
+    let mut bench = Bench::new(progress_since(1));
+    bench.update_pods(&[pod("web", 0, "terminated", false)]);
     // The answer began well, so that its text has to say it.
     let why: Bytes = "unable to retrieve container logs for containerd://1".into();
     let web = container("web");
@@ -198,8 +198,8 @@ fn failed_log_is_not_taken_as_empty() {
 
 #[test]
 fn log_of_restarted_kubelet_is_retried() {
-    let mut bench = Bench::new(since(1));
-    bench.pods(&[pod("web", 0, "terminated", false)]);
+    let mut bench = Bench::new(progress_since(1));
+    bench.update_pods(&[pod("web", 0, "terminated", false)]);
     bench.next().unwrap();
     let web = container("web");
     bench
@@ -216,8 +216,8 @@ fn log_of_restarted_kubelet_is_retried() {
 
 #[test]
 fn finished_pod_is_deleted_without_gap() {
-    let mut bench = Bench::new(since(1));
-    bench.pods(&["read", "asked", "broken"].map(|name| pod(name, 0, "running", false)));
+    let mut bench = Bench::new(progress_since(1));
+    bench.update_pods(&["read", "asked", "broken"].map(|name| pod(name, 0, "running", false)));
     bench.tails.pod_list_complete(bench.now());
     while bench.next().is_some() {}
     for name in ["read", "asked", "broken"] {
@@ -227,13 +227,13 @@ fn finished_pod_is_deleted_without_gap() {
     bench.end_log("read");
     bench.end_log("asked");
     // The end shows before the Pod goes, and its log is asked for once more.
-    bench.pods(&[pod("asked", 0, "terminated", false)]);
+    bench.update_pods(&[pod("asked", 0, "terminated", false)]);
     assert_eq!(bench.next().unwrap().container, container("asked"));
     let gone = |name| Object {
         gone: true,
         ..pod(name, 0, "terminated", false)
     };
-    bench.pods(&[gone("read"), gone("asked")]);
+    bench.update_pods(&[gone("read"), gone("asked")]);
     let asked = container("asked");
     bench
         .tails
@@ -246,20 +246,20 @@ fn finished_pod_is_deleted_without_gap() {
     bench
         .tails
         .on_log_failed(bench.now(), &broken, Unread::Lost, 1.0);
-    bench.pods(&[gone("broken")]);
+    bench.update_pods(&[gone("broken")]);
     assert_eq!(bench.missed(), Some(Missed::Lines));
 }
 
 #[test]
 fn deleted_unread_run_is_a_gap() {
-    let mut bench = Bench::new(since(1));
-    bench.pods(&[pod("web", 0, "running", false)]);
+    let mut bench = Bench::new(progress_since(1));
+    bench.update_pods(&[pod("web", 0, "running", false)]);
     bench.tails.pod_list_complete(bench.now());
     bench.next().unwrap();
     bench.write_line("web", 2 * SECOND, "last words");
     bench.append_batch();
     let again = pod("web", 1, "terminated", true);
-    bench.pods(std::slice::from_ref(&again));
+    bench.update_pods(std::slice::from_ref(&again));
     bench.end_log("web");
     bench.clock.advance(Duration::from_secs(5));
     assert!(bench.next().unwrap().previous);
@@ -267,14 +267,14 @@ fn deleted_unread_run_is_a_gap() {
     bench.end_log("web");
     assert_eq!(bench.missed(), None);
     let gone = true;
-    bench.pods(&[Object { gone, ..again }]);
+    bench.update_pods(&[Object { gone, ..again }]);
     assert_eq!(bench.missed(), Some(Missed::Lines));
 }
 
 #[test]
 fn truncated_lines_are_marked() {
     let mut bench = Bench::reading();
-    let line = format!("{} a long", time(2 * SECOND)).into();
+    let line = format!("{} a long", rfc3339(2 * SECOND)).into();
     bench
         .tails
         .on_line(bench.now(), &container("web"), &line, true);
@@ -294,8 +294,8 @@ fn oversized_line_is_a_gap() {
 
 #[test]
 fn one_log_probes_after_a_denial() {
-    let mut bench = Bench::new(since(1));
-    bench.pods(&["a", "b", "c"].map(|name| pod(name, 0, "running", false)));
+    let mut bench = Bench::new(progress_since(1));
+    bench.update_pods(&["a", "b", "c"].map(|name| pod(name, 0, "running", false)));
     let log = bench.next().unwrap();
     bench
         .tails
@@ -315,13 +315,13 @@ fn one_log_probes_after_a_denial() {
 
 #[test]
 fn followed_containers_are_limited() {
-    let mut bench = Bench::new(since(1));
-    let pods: Vec<Object> = (0..=MOST_CONTAINERS)
+    let mut bench = Bench::new(progress_since(1));
+    let pods: Vec<Object> = (0..=MAX_FOLLOWED)
         .map(|n| pod(&format!("{n:04}"), 0, "running", false))
         .collect();
-    bench.pods(&pods);
+    bench.update_pods(&pods);
     let opened = std::iter::from_fn(|| bench.next()).count();
-    assert_eq!(opened, MOST_CONTAINERS);
+    assert_eq!(opened, MAX_FOLLOWED);
     assert_eq!(bench.missed(), Some(Missed::Containers));
     let first = bench.tails.progress().gap.unwrap();
     bench.tails.container_to_probe(bench.now());
@@ -331,7 +331,7 @@ fn followed_containers_are_limited() {
     assert_eq!(bench.tails.progress().gap, Some(Gap { until, ..first }));
     assert_eq!(bench.tails.progress().gaps, 1);
     // What is missed besides is shown for a while before that is told again.
-    let line = format!("{} a long", time(2 * SECOND)).into();
+    let line = format!("{} a long", rfc3339(2 * SECOND)).into();
     let web = container("0000");
     bench.tails.on_line(bench.now(), &web, &line, true);
     for (minutes, missed) in [(4, Missed::TooLarge), (2, Missed::Containers)] {
@@ -343,24 +343,24 @@ fn followed_containers_are_limited() {
         gone: true,
         ..pods[3].clone()
     };
-    bench.pods(&[gone]);
+    bench.update_pods(&[gone]);
     bench.end_log("0003");
     assert_eq!(bench.next().unwrap().container, container("0500"));
 }
 
 #[test]
 fn finished_container_frees_its_slot() {
-    let mut bench = Bench::new(since(1));
-    let pods: Vec<Object> = (0..=MOST_CONTAINERS)
+    let mut bench = Bench::new(progress_since(1));
+    let pods: Vec<Object> = (0..=MAX_FOLLOWED)
         .map(|n| pod(&format!("{n:04}"), 0, "running", false))
         .collect();
-    bench.pods(&pods);
+    bench.update_pods(&pods);
     bench.tails.pod_list_complete(bench.now());
     while bench.next().is_some() {}
     bench.write_line("0003", 2 * SECOND, "last words");
     bench.end_log("0003");
     let over = pod("0003", 0, "terminated", false);
-    bench.pods(&[with(&over, json!({ "phase": "Succeeded" }))]);
+    bench.update_pods(&[with_status(&over, json!({ "phase": "Succeeded" }))]);
     assert_eq!(bench.next().unwrap().container, container("0003"));
     bench.write_line("0003", 2 * SECOND, "last words");
     bench.end_log("0003");
@@ -372,10 +372,10 @@ fn finished_container_frees_its_slot() {
     let progress = bench.tails.progress().clone();
     assert!(!progress.last.contains_key(&container("0003")));
     let mut bench = Bench::new(progress);
-    bench.pods(&[with(&over, json!({ "phase": "Succeeded" }))]);
+    bench.update_pods(&[with_status(&over, json!({ "phase": "Succeeded" }))]);
     assert_eq!(bench.next(), None);
     let gone = Object { gone: true, ..over };
-    bench.pods(&[gone]);
+    bench.update_pods(&[gone]);
     bench.tails.pod_list_complete(bench.now());
     assert!(bench.tails.progress().ended.is_empty());
 }
@@ -392,8 +392,8 @@ fn log_opened_during_restart_is_the_new_run() {
     let status = json!([{ "name": "a", "restartCount": 1, "state": state,
         "lastState": { "terminated": {} } }]);
     let again = pod("web", 1, "running", true);
-    let again = with(&again, json!({ "containerStatuses": status }));
-    bench.pods(std::slice::from_ref(&again));
+    let again = with_status(&again, json!({ "containerStatuses": status }));
+    bench.update_pods(std::slice::from_ref(&again));
     for second in 4..9 {
         bench.write_line("web", second * SECOND, "at work");
     }
@@ -402,26 +402,26 @@ fn log_opened_during_restart_is_the_new_run() {
 
     // Another core goes on in the same log, and tells nothing twice.
     let mut bench = Bench::new(bench.tails.progress().clone());
-    bench.pods(&[again]);
+    bench.update_pods(&[again]);
     let log = bench.next().unwrap();
     assert_eq!((log.previous, log.since), (false, 8));
 }
 
 #[test]
 fn evicted_pod_ends_its_containers() {
-    let mut bench = Bench::new(since(1));
-    bench.pods(&[pod("web", 0, "running", false)]);
+    let mut bench = Bench::new(progress_since(1));
+    bench.update_pods(&[pod("web", 0, "running", false)]);
     bench.tails.pod_list_complete(bench.now());
     bench.next().unwrap();
     bench.write_line("web", 2 * SECOND, "last words");
     bench.append_batch();
     bench.end_log("web");
     let evicted = pod("web", 0, "running", false);
-    let evicted = with(
+    let evicted = with_status(
         &evicted,
         json!({ "phase": "Failed", "containerStatuses": [] }),
     );
-    bench.pods(std::slice::from_ref(&evicted));
+    bench.update_pods(std::slice::from_ref(&evicted));
     for _ in 0..FAILING_FROM {
         let log = bench.next().unwrap();
         assert!(!log.follow);
@@ -434,19 +434,19 @@ fn evicted_pod_ends_its_containers() {
     assert_eq!(bench.next(), None, "it isn't asked for again");
     assert_eq!(bench.missed(), None);
     let gone = true;
-    bench.pods(&[Object { gone, ..evicted }]);
+    bench.update_pods(&[Object { gone, ..evicted }]);
     let nothing_left = Lines {
         told: 1,
-        ..since(1)
+        ..progress_since(1)
     };
     assert_eq!(bench.tails.progress(), &nothing_left);
 }
 
 #[test]
 fn pods_that_do_not_come_again_have_gone() {
-    let mut bench = Bench::new(since(1));
+    let mut bench = Bench::new(progress_since(1));
     let pods = ["a", "b"].map(|name| pod(name, 0, "running", false));
-    bench.pods(&pods);
+    bench.update_pods(&pods);
     bench.tails.pod_list_complete(bench.now());
     while bench.next().is_some() {}
     for name in ["a", "b"] {
@@ -455,7 +455,7 @@ fn pods_that_do_not_come_again_have_gone() {
     }
     bench.append_batch();
     bench.tails.relist_pods();
-    bench.pods(&pods[..1]);
+    bench.update_pods(&pods[..1]);
     bench.tails.pod_list_complete(bench.now());
     let last: Vec<&Container> = bench.tails.progress().last.keys().collect();
     assert_eq!(last, [&container("a")]);
@@ -463,13 +463,13 @@ fn pods_that_do_not_come_again_have_gone() {
 
 #[test]
 fn pod_on_lost_node_ends_its_containers() {
-    let mut bench = Bench::new(since(1));
+    let mut bench = Bench::new(progress_since(1));
     let running = pod("web", 0, "running", false);
-    bench.pods(std::slice::from_ref(&running));
+    bench.update_pods(std::slice::from_ref(&running));
     bench.tails.pod_list_complete(bench.now());
     assert!(bench.next().unwrap().follow);
     bench.end_log("web");
-    bench.pods(&[with(&running, json!({ "phase": "Failed" }))]);
+    bench.update_pods(&[with_status(&running, json!({ "phase": "Failed" }))]);
     let log = bench.next().unwrap();
     assert!(!log.follow, "no more lines are waited for");
     bench.end_log("web");
@@ -479,14 +479,14 @@ fn pod_on_lost_node_ends_its_containers() {
 
 #[test]
 fn revived_container_repeats_no_lines() {
-    let mut bench = Bench::new(since(1));
+    let mut bench = Bench::new(progress_since(1));
     // One that others wait for, such as a helper beside them, counts as ended when it has succeeded.
     let ended = json!([{ "name": "a", "restartCount": 0, "state": { "terminated": {} } }]);
-    let first = with(
+    let first = with_status(
         &pod("web", 0, "terminated", false),
         json!({ "containerStatuses": [], "initContainerStatuses": ended }),
     );
-    bench.pods(std::slice::from_ref(&first));
+    bench.update_pods(std::slice::from_ref(&first));
     // A log is read until nothing new comes.
     for _ in 0..2 {
         assert!(bench.next().is_some());
@@ -497,7 +497,10 @@ fn revived_container_repeats_no_lines() {
     assert_eq!(bench.append_batch().len(), 1);
     let again = json!([{ "name": "a", "restartCount": 1, "state": { "running": {} },
         "lastState": { "terminated": {} } }]);
-    bench.pods(&[with(&first, json!({ "initContainerStatuses": again }))]);
+    bench.update_pods(&[with_status(
+        &first,
+        json!({ "initContainerStatuses": again }),
+    )]);
     assert!(!bench.next().unwrap().previous);
     bench.write_line("web", 3 * SECOND, "not taken");
     bench.tails.take_batch();
@@ -509,8 +512,8 @@ fn revived_container_repeats_no_lines() {
 
 #[test]
 fn probe_after_denial_suspends_wakeups() {
-    let mut bench = Bench::new(since(1));
-    bench.pods(&["a", "b"].map(|name| pod(name, 0, "running", false)));
+    let mut bench = Bench::new(progress_since(1));
+    bench.update_pods(&["a", "b"].map(|name| pod(name, 0, "running", false)));
     let log = bench.next().unwrap();
     let denied = Unread::Denied;
     bench
@@ -530,9 +533,9 @@ fn probe_after_denial_suspends_wakeups() {
 
 #[test]
 fn without_a_log_to_read_no_right_is_missing() {
-    let mut bench = Bench::new(since(1));
+    let mut bench = Bench::new(progress_since(1));
     let web = pod("web", 0, "running", false);
-    bench.pods(std::slice::from_ref(&web));
+    bench.update_pods(std::slice::from_ref(&web));
     let log = bench.next().unwrap();
     let denied = Unread::Denied;
     bench
@@ -541,15 +544,15 @@ fn without_a_log_to_read_no_right_is_missing() {
     let forbidden = FeedState::Stands(Trouble::Forbidden("get"));
     assert_eq!(bench.tails.standing(), forbidden);
     let gone = true;
-    bench.pods(&[Object { gone, ..web }]);
+    bench.update_pods(&[Object { gone, ..web }]);
     assert_eq!(bench.tails.standing(), FeedState::Follows);
 }
 
 #[test]
 fn journal_refusal_clears_with_its_lines() {
-    let mut bench = Bench::new(since(1));
+    let mut bench = Bench::new(progress_since(1));
     let web = pod("web", 0, "running", false);
-    bench.pods(std::slice::from_ref(&web));
+    bench.update_pods(std::slice::from_ref(&web));
     let full = Trouble::Full("full".to_owned());
     for _ in 0..2 {
         bench.next().unwrap();
@@ -561,17 +564,17 @@ fn journal_refusal_clears_with_its_lines() {
     }
     assert_eq!(bench.tails.standing(), FeedState::Stands(full));
     let gone = true;
-    bench.pods(&[Object { gone, ..web }]);
+    bench.update_pods(&[Object { gone, ..web }]);
     assert_eq!(bench.tails.standing(), FeedState::Follows);
     assert_eq!(bench.missed(), Some(Missed::Lines));
 }
 
 #[test]
 fn a_gap_begins_with_the_last_line_that_was_read() {
-    let mut bench = Bench::new(since(1));
+    let mut bench = Bench::new(progress_since(1));
     bench.clock.advance(Duration::from_secs(100));
     let web = pod("web", 0, "running", false);
-    bench.pods(std::slice::from_ref(&web));
+    bench.update_pods(std::slice::from_ref(&web));
     bench.next().unwrap();
     bench.write_line("web", 90 * SECOND, "at work");
     bench.append_batch();
@@ -580,7 +583,7 @@ fn a_gap_begins_with_the_last_line_that_was_read() {
         .tails
         .on_log_failed(bench.now(), &container("web"), lost, 1.0);
     let gone = true;
-    bench.pods(&[Object { gone, ..web }]);
+    bench.update_pods(&[Object { gone, ..web }]);
     let gap = Gap {
         missed: Missed::Lines,
         since: Millis(90_000),
@@ -591,8 +594,8 @@ fn a_gap_begins_with_the_last_line_that_was_read() {
 
 #[test]
 fn truncated_answer_is_read_again() {
-    let mut bench = Bench::new(since(1));
-    bench.pods(&[pod("web", 0, "terminated", false)]);
+    let mut bench = Bench::new(progress_since(1));
+    bench.update_pods(&[pod("web", 0, "terminated", false)]);
     assert!(!bench.next().unwrap().follow);
     bench.write_line("web", 2 * SECOND, "one");
     bench.end_log("web");
@@ -606,8 +609,8 @@ fn truncated_answer_is_read_again() {
 
 #[test]
 fn reordered_last_line_is_reread_once() {
-    let mut bench = Bench::new(since(1));
-    bench.pods(&[pod("web", 0, "terminated", false)]);
+    let mut bench = Bench::new(progress_since(1));
+    bench.update_pods(&[pod("web", 0, "terminated", false)]);
     let mut reads = 0;
     while bench.next().is_some() {
         // The node's clock was set back in between.

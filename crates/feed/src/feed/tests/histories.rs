@@ -24,12 +24,12 @@ struct Server {
     /// The version up to which the open watch has sent changes.
     watch: Option<Version>,
     /// When the open watch is to end.
-    ends: Option<Instant>,
+    watch_ends_at: Option<Instant>,
     /// True if a watch from a forgotten version ends without an error, as on GKE.
     is_silent: bool,
 }
 
-fn shown((name, life): Id, version: Version) -> Object {
+fn object_at((name, life): Id, version: Version) -> Object {
     let uid = format!("{name:03}-{life}");
     Object {
         key: format!("{name:03}").into(),
@@ -56,7 +56,7 @@ impl Server {
         let mut objects = BTreeMap::new();
         for (version, (id, exists)) in self.changes.range(..=version) {
             if *exists {
-                objects.insert(id.0, shown(*id, *version));
+                objects.insert(id.0, object_at(*id, *version));
             } else {
                 objects.remove(&id.0);
             }
@@ -98,7 +98,7 @@ impl Server {
         }
         let (version, (id, exists)) = self.changes.range(sent + 1..).next()?;
         self.watch = Some(*version);
-        let object = shown(*id, *version);
+        let object = object_at(*id, *version);
         Some(if *exists {
             WatchEvent::Put(object)
         } else {
@@ -127,7 +127,7 @@ struct World {
     /// `resourceVersion` after which every change of the objects must be in the journal; `None`: there is none yet.
     since: Option<Version>,
     /// True if the source has reported that deletions may be missing, so that missing ones are no error.
-    excused: bool,
+    may_miss_deletions: bool,
 }
 
 impl World {
@@ -159,18 +159,18 @@ impl World {
             saved: Progress::default(),
             journal: BTreeSet::new(),
             since: None,
-            excused: false,
+            may_miss_deletions: false,
         }
     }
 
-    /// Simulates one step: objects are read from the API server, and the journal answers. Unless `calm` is set, a
+    /// Simulates one step: objects are read from the API server, and the journal answers. Unless `is_calm` is set, a
     /// random failure may happen as well.
-    fn step(&mut self, calm: bool) {
-        if !calm {
+    fn step(&mut self, is_calm: bool) {
+        if !is_calm {
             self.disturb();
         }
-        let lost = !calm && self.random.random_ratio(1, 30);
-        self.answer(lost);
+        let is_lost = !is_calm && self.random.random_ratio(1, 30);
+        self.answer(is_lost);
         for _ in 0..self.random.random_range(0..4) {
             if self.bench.feed.needs_open_request()
                 && self.bench.feed.has_room()
@@ -179,12 +179,12 @@ impl World {
                 self.bench.receive(change);
             }
         }
-        self.append(lost);
+        self.append(is_lost);
         if self.random.random_ratio(1, 5) {
             self.save();
         }
         let gap = self.bench.feed.progress().gap;
-        self.excused |= gap.is_some_and(|gap| gap.missed == Missed::Deletions);
+        self.may_miss_deletions |= gap.is_some_and(|gap| gap.missed == Missed::Deletions);
         self.bench.clock.advance(Duration::from_millis(300));
     }
 
@@ -222,9 +222,13 @@ impl World {
         }
     }
 
-    fn answer(&mut self, lost: bool) {
+    fn answer(&mut self, is_lost: bool) {
         let now = self.bench.now();
-        if self.server.ends.is_some_and(|ends| ends <= now.instant) {
+        if self
+            .server
+            .watch_ends_at
+            .is_some_and(|ends| ends <= now.instant)
+        {
             self.server.watch = None;
         }
         if self.server.watch.is_none() {
@@ -234,16 +238,19 @@ impl World {
             return;
         };
         self.server.watch = None;
-        if lost {
+        if is_lost {
             let (message, wait) = (String::new(), None);
             return self.bench.fail(Failure::Lost { message, wait });
         }
-        let most = self.random.random_range(1..9);
+        let max_objects = self.random.random_range(1..9);
         let newest = self.server.version;
         match ask {
             Ask::Look => self.bench.feed.on_current_version(now, newest),
             Ask::Page { limit, token } => {
-                match self.server.page(newest, limit.min(most), token.as_deref()) {
+                match self
+                    .server
+                    .page(newest, limit.min(max_objects), token.as_deref())
+                {
                     Ok(page) => self.bench.feed.on_page(now, page, 100),
                     Err(failure) => self.bench.fail(failure),
                 }
@@ -252,25 +259,28 @@ impl World {
                 version,
                 limit,
                 token,
-            } => match self.server.page(version, limit.min(most), token.as_deref()) {
+            } => match self
+                .server
+                .page(version, limit.min(max_objects), token.as_deref())
+            {
                 Ok(page) => self.bench.feed.on_earlier_page(now, page, 100),
                 Err(failure) => self.bench.fail(failure),
             },
             Ask::Watch(from) => {
                 self.bench.feed.on_watch_opened(now.instant);
                 self.server.watch = Some(from);
-                self.server.ends = Some(now.instant + WATCH);
+                self.server.watch_ends_at = Some(now.instant + WATCH);
             }
             Ask::Find => panic!("nothing was denied"),
         }
     }
 
-    fn append(&mut self, lost: bool) {
+    fn append(&mut self, is_lost: bool) {
         let Some(batch) = self.bench.feed.take_batch() else {
             return;
         };
         // A batch whose answer is lost may be in the journal in part.
-        let taken = if lost {
+        let taken = if is_lost {
             self.random.random_range(0..=batch.len())
         } else {
             batch.len()
@@ -278,7 +288,7 @@ impl World {
         self.journal
             .extend(batch.iter().take(taken).map(Object::id));
         let now = self.bench.now();
-        if lost {
+        if is_lost {
             let trouble = Trouble::NoGateway(String::new());
             self.bench.feed.on_append_failed(now, trouble, 0.5);
         } else {
@@ -295,18 +305,18 @@ impl World {
         assert!(self.server.next().is_none());
         self.save();
         let since = self.since.unwrap();
-        let there = self.server.at(self.server.version).into_values();
-        let there: Vec<Object> = there.collect();
-        let newest = there.iter().filter(|object| object.version > since);
-        let mut due: BTreeSet<String> = newest.map(Object::id).collect();
-        if self.following.deletions && !self.excused {
-            let lives: BTreeSet<&str> = there.iter().map(|object| &*object.uid).collect();
+        let existing = self.server.at(self.server.version).into_values();
+        let existing: Vec<Object> = existing.collect();
+        let newest = existing.iter().filter(|object| object.version > since);
+        let mut expected: BTreeSet<String> = newest.map(Object::id).collect();
+        if self.following.deletions && !self.may_miss_deletions {
+            let lives: BTreeSet<&str> = existing.iter().map(|object| &*object.uid).collect();
             let sent = self.journal.iter();
             let sent = sent.filter_map(|id| id.split('/').nth(1));
             let gone = sent.filter(|uid| !lives.contains(uid));
-            due.extend(gone.map(|uid| format!("object/{uid}/deleted")));
+            expected.extend(gone.map(|uid| format!("object/{uid}/deleted")));
         }
-        &due - &self.journal
+        &expected - &self.journal
     }
 }
 
@@ -318,10 +328,10 @@ fn newest_versions_survive_crashes() {
         for _ in 0..400 {
             world.step(false);
         }
-        let untold = world.missing_in_journal();
-        assert!(untold.is_empty(), "seed {seed}: {untold:?}");
+        let missing = world.missing_in_journal();
+        assert!(missing.is_empty(), "seed {seed}: {missing:?}");
         assert!(!world.journal.is_empty(), "seed {seed}");
-        strict += u32::from(world.following.deletions && !world.excused);
+        strict += u32::from(world.following.deletions && !world.may_miss_deletions);
     }
     assert!(strict > 30, "deletions were checked in {strict} histories");
 }
@@ -345,7 +355,7 @@ fn changes_after_a_restore_are_sent() {
         for _ in 0..20 {
             world.server.change(&mut world.random);
         }
-        let untold = world.missing_in_journal();
-        assert!(untold.is_empty(), "seed {seed}: {untold:?}");
+        let missing = world.missing_in_journal();
+        assert!(missing.is_empty(), "seed {seed}: {missing:?}");
     }
 }

@@ -13,31 +13,31 @@ use super::*;
     reason = "four facts that are true and false by themselves"
 )]
 #[derive(Default)]
-struct Written {
+struct FakePod {
     starts: Vec<Vec<i64>>,
-    runs: bool,
+    is_running: bool,
     /// Number of the container's starts that the Pod's status has shown to the source.
-    shown: usize,
+    reported_starts: usize,
     /// True if the container won't start again.
-    over: bool,
+    is_finished: bool,
     /// True if the Pod was deleted. `shown_gone`: the source knows that.
-    gone: bool,
-    shown_gone: bool,
+    is_deleted: bool,
+    is_deletion_reported: bool,
 }
 
-impl Written {
+impl FakePod {
     /// Returns whether the container may start again in this test. Servers keep only the logs of its last two runs,
     /// so if it started twice before the source learned of it, a log could be lost.
     fn may_start(&self) -> bool {
-        let is_told = self.shown == self.starts.len();
-        !self.runs && !self.gone && !self.over && is_told
+        let is_reported = self.reported_starts == self.starts.len();
+        !self.is_running && !self.is_deleted && !self.is_finished && is_reported
     }
 }
 
 struct World {
     random: StdRng,
     bench: Bench,
-    pods: BTreeMap<Box<str>, Written>,
+    pods: BTreeMap<Box<str>, FakePod>,
     /// Logs that are being read, by container. The values are the number of the container's start, the number of
     /// lines read so far, and whether more lines are awaited at the end of the log.
     open: BTreeMap<Container, (usize, usize, bool)>,
@@ -50,72 +50,81 @@ impl World {
     fn new(seed: u64) -> Self {
         Self {
             random: StdRng::seed_from_u64(seed),
-            bench: Bench::new(since(1)),
+            bench: Bench::new(progress_since(1)),
             pods: BTreeMap::new(),
             open: BTreeMap::new(),
             journal: BTreeSet::new(),
-            saved: since(1),
+            saved: progress_since(1),
             nanos: SECOND,
         }
     }
 
-    fn show(&mut self) {
+    fn report_pods(&mut self) {
         let shown: Vec<Object> = self
             .pods
             .iter_mut()
-            .filter(|(_, one)| !one.shown_gone)
-            .map(|(name, one)| {
-                (one.shown, one.shown_gone) = (one.starts.len(), one.gone);
-                let restarts = u32::try_from(one.starts.len() - 1).unwrap();
-                let state = if one.runs { "running" } else { "terminated" };
-                let phase = if one.over { "Succeeded" } else { "Running" };
+            .filter(|(_, fake)| !fake.is_deletion_reported)
+            .map(|(name, fake)| {
+                (fake.reported_starts, fake.is_deletion_reported) =
+                    (fake.starts.len(), fake.is_deleted);
+                let restarts = u32::try_from(fake.starts.len() - 1).unwrap();
+                let state = if fake.is_running {
+                    "running"
+                } else {
+                    "terminated"
+                };
+                let phase = if fake.is_finished {
+                    "Succeeded"
+                } else {
+                    "Running"
+                };
                 Object {
-                    gone: one.gone,
-                    ..with(
+                    gone: fake.is_deleted,
+                    ..with_status(
                         &pod(name, restarts, state, restarts > 0),
                         json!({ "phase": phase }),
                     )
                 }
             })
             .collect();
-        self.bench.pods(&shown);
+        self.bench.update_pods(&shown);
         self.bench.tails.pod_list_complete(self.bench.now());
     }
 
     fn disturb(&mut self) {
-        let gone = self.pods.values().filter(|pod| pod.gone).count();
+        let gone = self.pods.values().filter(|pod| pod.is_deleted).count();
         let number = gone + self.random.random_range(0..4);
         let name: Box<str> = format!("pod-{number}").into();
         let pod = self.pods.entry(name).or_default();
         match self.random.random_range(0..40) {
-            0..30 if pod.runs => {
+            0..30 if pod.is_running => {
                 self.nanos += self.random.random_range(0..3) * (SECOND / 3);
                 pod.starts.last_mut().unwrap().push(self.nanos);
             }
-            30..32 => pod.runs = false,
+            30..32 => pod.is_running = false,
             32..36 if pod.may_start() => {
                 pod.starts.push(Vec::new());
-                pod.runs = true;
+                pod.is_running = true;
             }
             36 => {
                 self.bench.tails = Tails::new(None, self.saved.clone());
                 self.open.clear();
             }
             37 => self.open.clear(),
-            38 if !pod.runs && !pod.starts.is_empty() => pod.gone = true,
-            39 if !pod.runs && !pod.starts.is_empty() => pod.over = true,
+            38 if !pod.is_running && !pod.starts.is_empty() => pod.is_deleted = true,
+            39 if !pod.is_running && !pod.starts.is_empty() => pod.is_finished = true,
             _ => {}
         }
         self.pods.retain(|_, pod| !pod.starts.is_empty());
     }
 
-    fn read(&mut self) {
+    fn read_logs(&mut self) {
         let now = self.bench.now();
         while let Some(log) = self.bench.next() {
             let ended = &self.bench.tails.progress().ended;
             assert!(!ended.contains_key(&log.container), "all of it is told");
             let written = &self.pods[&log.container.pod];
-            if written.gone {
+            if written.is_deleted {
                 let nothing = Unread::Nothing;
                 self.bench
                     .tails
@@ -136,14 +145,14 @@ impl World {
             let buffered = self.bench.tails.buffer.len();
             for _ in 0..self.random.random_range(0..4) {
                 if let Some(nanos) = written.starts[*start].get(*at) {
-                    let line = format!("{} x", time(*nanos));
+                    let line = format!("{} x", rfc3339(*nanos));
                     self.bench
                         .tails
                         .on_line(now, container, &line.into(), false);
                     *at += 1;
                 }
             }
-            let is_over = *start + 1 < written.starts.len() || !written.runs || !*follow;
+            let is_over = *start + 1 < written.starts.len() || !written.is_running || !*follow;
             // A node that dies while it answers.
             let has_new = self.bench.tails.buffer.len() > buffered;
             let is_cut_short = !*follow && has_new && self.random.random_ratio(1, 10);
@@ -157,7 +166,7 @@ impl World {
         }
         // Connections that broke.
         let reads = self.bench.tails.tails.iter();
-        let reads = reads.filter(|(_, tail)| matches!(tail.step, Step::Reads { .. }));
+        let reads = reads.filter(|(_, tail)| matches!(tail.step, Step::Reading { .. }));
         let lost: Vec<Container> = reads
             .map(|(container, _)| container.clone())
             .filter(|container| !self.open.contains_key(container))
@@ -192,22 +201,22 @@ impl World {
         }
     }
 
-    fn step(&mut self, calm: bool) {
-        if !calm {
+    fn step(&mut self, is_calm: bool) {
+        if !is_calm {
             self.disturb();
         }
         // A Pod's status may be behind what its node does.
-        if calm || self.random.random_ratio(9, 10) {
-            self.show();
+        if is_calm || self.random.random_ratio(9, 10) {
+            self.report_pods();
         }
-        self.read();
-        let lost = !calm && self.random.random_ratio(1, 20);
+        self.read_logs();
+        let lost = !is_calm && self.random.random_ratio(1, 20);
         self.append(lost);
         self.bench.clock.advance(Duration::from_millis(400));
     }
 
     /// Returns the event ids of all log lines that were ever written.
-    fn written(&self) -> BTreeSet<String> {
+    fn all_line_ids(&self) -> BTreeSet<String> {
         let mut all = BTreeSet::new();
         for (name, written) in &self.pods {
             for start in &written.starts {
@@ -228,7 +237,7 @@ impl World {
 
 #[test]
 fn every_line_is_sent_or_in_a_gap() {
-    let mut whole = 0;
+    let mut gapless = 0;
     for seed in 0..400 {
         let mut world = World::new(seed);
         for _ in 0..300 {
@@ -237,17 +246,17 @@ fn every_line_is_sent_or_in_a_gap() {
         for _ in 0..200 {
             world.step(true);
         }
-        let written = world.written();
+        let written = world.all_line_ids();
         assert!(
             world.journal.is_subset(&written),
             "seed {seed}: {:?}",
             &world.journal - &written
         );
         if world.bench.tails.progress().gaps == 0 {
-            let untold = &written - &world.journal;
-            assert!(untold.is_empty(), "seed {seed}: {untold:?}");
-            whole += 1;
+            let missing = &written - &world.journal;
+            assert!(missing.is_empty(), "seed {seed}: {missing:?}");
+            gapless += 1;
         }
     }
-    assert!(whole > 100, "in {whole} histories nothing was missed");
+    assert!(gapless > 100, "in {gapless} histories nothing was missed");
 }
