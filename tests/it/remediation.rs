@@ -32,7 +32,7 @@ async fn approval_needs_right_and_own_name() {
     let refused = writer.create(&forged).await.unwrap_err();
     assert_contains(&refused, "only a core says");
     writer.create(&one).await.unwrap();
-    let status = team.until("paint", "Proposed").await;
+    let status = team.until_phase("paint", "Proposed").await;
 
     let refused = writer.approve("paint", &status, "writer").await;
     let refused = refused.unwrap_err();
@@ -41,14 +41,17 @@ async fn approval_needs_right_and_own_name() {
     let refused = boss.approve("paint", &status, "writer").await.unwrap_err();
     assert_contains(&refused, "by must be boss");
     let phase = json!({ "status": { "phase": "Running" } });
-    let refused = team.merge("paint/status", &phase).await.unwrap_err();
+    let refused = team
+        .patch_remediation("paint/status", &phase)
+        .await
+        .unwrap_err();
     assert_contains(&refused, "only a core writes this");
 
     let kubeconfig = world.cluster.kubeconfig(&User::new("boss", []));
     let (name, kubeconfig) = (&team.name, kubeconfig.display());
     let approve = format!("approve --yes --kubeconfig {kubeconfig} {name}/paint");
     zen_fabric(&approve).await.prints(0, "Succeeded");
-    let status = team.until("paint", "Succeeded").await;
+    let status = team.until_phase("paint", "Succeeded").await;
     assert_eq!(status["approvedBy"], "boss");
     assert_eq!(team.colors().await["door"], "green");
 }
@@ -62,7 +65,7 @@ async fn changed_target_is_proposed_again() {
     team.create(&config_map()).await.unwrap();
     let patch = json!({ "patch": "data: { door: green, wall: white }" });
     team.create(&remediation("paint", &patch)).await.unwrap();
-    let shown = team.until("paint", "Proposed").await;
+    let shown = team.until_phase("paint", "Proposed").await;
     let paint = async |door: &str| {
         let door = json!({ "data": { "door": door } });
         team.patch(COLORS, &door).await.unwrap();
@@ -74,7 +77,7 @@ async fn changed_target_is_proposed_again() {
     assert_ne!(again["plan"], shown["plan"]);
     assert_eq!(team.colors().await["door"], "red");
     team.approve("paint", &again, "admin").await.unwrap();
-    team.until("paint", "Succeeded").await;
+    team.until_phase("paint", "Succeeded").await;
     assert_eq!(
         team.colors().await,
         json!({ "door": "green", "wall": "white" })
@@ -82,7 +85,7 @@ async fn changed_target_is_proposed_again() {
 
     paint("black").await;
     team.decide("paint", &again, "admin", "Undo").await.unwrap();
-    let undone = team.until("paint", "Undone").await;
+    let undone = team.until_phase("paint", "Undone").await;
     let why = undone["conditions"][0]["message"].as_str().unwrap();
     assert!(why.ends_with("they stay: /data/door"), "{why}");
     assert_eq!(team.colors().await, json!({ "door": "black" }));

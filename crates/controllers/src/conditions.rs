@@ -7,7 +7,7 @@ use api::condition::ConditionType;
 use base::Millis;
 
 /// Longest message of a condition that is written, in bytes. A condition's message may have 32,768 characters.
-const LONGEST_MESSAGE: usize = 4_096;
+const MAX_MESSAGE_BYTES: usize = 4_096;
 
 /// Rounds a time down to the second, as the Kubernetes API writes times.
 pub fn time(at: Millis) -> Timestamp {
@@ -58,18 +58,20 @@ impl ConditionState {
             Some(false) => "False",
             None => "Unknown",
         };
-        let end = self.message.floor_char_boundary(LONGEST_MESSAGE);
-        let same = old
+        let end = self.message.floor_char_boundary(MAX_MESSAGE_BYTES);
+        let unchanged = old
             .iter()
-            .find(|one| one.type_ == kind.as_str() && one.status == status);
+            .find(|old_one| old_one.type_ == kind.as_str() && old_one.status == status);
         Condition {
             type_: kind.as_str().to_owned(),
             status: status.to_owned(),
             reason: self.reason.clone(),
             message: self.message.get(..end).unwrap_or_default().to_owned(),
             observed_generation: generation,
-            last_transition_time: same
-                .map_or_else(|| Time(time(now)), |one| one.last_transition_time.clone()),
+            last_transition_time: unchanged.map_or_else(
+                || Time(time(now)),
+                |old_one| old_one.last_transition_time.clone(),
+            ),
         }
     }
 }
@@ -82,6 +84,6 @@ mod tests {
     fn long_message_is_truncated() {
         let state = ConditionState::new(false, "Refused", "ä".repeat(40_000));
         let condition = state.to_condition(ConditionType::Ready, &[], None, Millis(0));
-        assert_eq!(condition.message.len(), LONGEST_MESSAGE);
+        assert_eq!(condition.message.len(), MAX_MESSAGE_BYTES);
     }
 }

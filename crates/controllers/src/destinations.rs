@@ -38,7 +38,7 @@ struct Common {
     metrics: Metrics,
     watches: SharedWatches,
     /// Size of the Observations in the queues of all Destinations, in bytes.
-    queued: Arc<Mutex<usize>>,
+    queued_bytes: Arc<Mutex<usize>>,
 }
 
 /// Sends Observations for each Destination whose bucket this core owns, until the core begins to shut down. A loop
@@ -54,7 +54,7 @@ pub async fn manage(context: Arc<Context>, metrics: Metrics) {
     let common = Common {
         metrics,
         watches: SharedWatches::default(),
-        queued: Arc::default(),
+        queued_bytes: Arc::default(),
     };
     while let ControlFlow::Continue(event) = context.next_resync(events.next()).await {
         if let Some(Err(error)) = event {
@@ -63,13 +63,13 @@ pub async fn manage(context: Arc<Context>, metrics: Metrics) {
             context.stop.run_until_cancelled(backoff).await;
         }
         let all = store.state();
-        let ours = owned_destinations(&context, &all);
-        let generations = ours
+        let owned_by_uid = owned_destinations(&context, &all);
+        let generations = owned_by_uid
             .iter()
             .map(|(uid, it)| (uid.clone(), it.metadata.generation));
         let now = context.clock.instant();
         for (uid, generation) in loops.reconcile(generations.collect(), now) {
-            let Some(&destination) = ours.get(&uid) else {
+            let Some(&destination) = owned_by_uid.get(&uid) else {
                 continue;
             };
             loops.start(uid.clone(), generation, now, |stop, _| {
@@ -86,12 +86,12 @@ fn owned_destinations<'a>(
     all: &'a [Arc<DeserializeGuard<Destination>>],
 ) -> HashMap<IngestorUid, &'a Destination> {
     let owned = context.ownership.owned();
-    let ours = all.iter().filter_map(|destination| {
+    let owned_by_uid = all.iter().filter_map(|destination| {
         let destination = destination.0.as_ref().ok()?;
         let uid = IngestorUid(destination.metadata.uid.as_deref()?.into());
         owned
             .contains(&Bucket::of(&uid))
             .then_some((uid, destination))
     });
-    ours.collect()
+    owned_by_uid.collect()
 }

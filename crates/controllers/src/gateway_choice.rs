@@ -35,7 +35,7 @@ const OBJECT_KEY_WINDOW: Duration = Duration::from_hours(7 * 24);
 const LINE_KEY_WINDOW: Duration = Duration::from_mins(10);
 
 /// Name of the header that marks the event of a deleted Kubernetes object.
-const CHANGE: &str = "change";
+const CHANGE_HEADER: &str = "change";
 
 #[derive(Debug)]
 pub(crate) struct GatewayChoice {
@@ -77,9 +77,9 @@ impl GatewayChoice {
         self.avoided.retain(|_, until| *until > now);
         let mut candidates = context.ownership.gateways(Bucket::of(&self.uid));
         candidates.retain(|gateway| !self.avoided.contains_key(&gateway.log()));
-        if let Some(same) = candidates.iter().find(|it| Some(it.log()) == self.log) {
+        if let Some(current) = candidates.iter().find(|it| Some(it.log()) == self.log) {
             self.unreachable_since = None;
-            return Ok(Arc::clone(same));
+            return Ok(Arc::clone(current));
         }
         candidates
             .sort_by_key(|it| names::digest(&[self.uid.0.as_bytes(), &it.log().0.to_be_bytes()]));
@@ -92,8 +92,8 @@ impl GatewayChoice {
         };
         if self.log.is_some() {
             let since = *self.unreachable_since.get_or_insert(now);
-            let waits = now.saturating_duration_since(since) < FAILOVER_AFTER;
-            if waits || !may_move() {
+            let is_too_early = now.saturating_duration_since(since) < FAILOVER_AFTER;
+            if is_too_early || !may_move() {
                 let why = "the gateway that has the source's events can't be reached";
                 return Err(Trouble::NoGateway(why.to_owned()));
             }
@@ -167,9 +167,11 @@ pub(crate) async fn append(
 
 /// Returns the event that a version of a Kubernetes object becomes.
 pub(crate) fn object_event(uid: &IngestorUid, object: Object) -> Sourced {
-    let change = object.gone.then(|| (CHANGE.into(), "deleted".into()));
-    let kind = ("content-type".into(), "application/json".into());
-    let headers = std::iter::once(kind).chain(change);
+    let change = object
+        .gone
+        .then(|| (CHANGE_HEADER.into(), "deleted".into()));
+    let content_type = ("content-type".into(), "application/json".into());
+    let headers = std::iter::once(content_type).chain(change);
     event(
         uid,
         object.id(),

@@ -24,24 +24,24 @@ use journal::changes::{Cursor, Since};
 /// Cache of the Ingestors that the watch has shown. Readers never wait for the watch.
 #[derive(Debug)]
 pub struct Ingestors {
-    index: RwLock<Cache>,
+    cache: RwLock<Cache>,
     version: watch::Sender<u64>,
 }
 
 #[derive(Debug, Default)]
 struct Cache {
-    known: IngestorIndex,
+    index: IngestorIndex,
     /// Ingestors of a list that is being received. They replace the known ones when the list is complete.
     listing: Option<BTreeMap<IngestorUid, Arc<Ingestor>>>,
     /// UIDs of all Ingestors in the list that is being received, also of those whose fields can't be parsed.
-    listed: HashSet<IngestorUid>,
-    complete: bool,
+    listed_uids: HashSet<IngestorUid>,
+    is_complete: bool,
 }
 
 impl Default for Ingestors {
     fn default() -> Self {
         Self {
-            index: RwLock::default(),
+            cache: RwLock::default(),
             version: watch::Sender::new(0),
         }
     }
@@ -53,39 +53,39 @@ impl Ingestors {
     /// An object that can't be read (written by another release) doesn't stop the watch: what was
     /// known of it before goes on.
     pub fn apply(&self, event: Event<DeserializeGuard<Ingestor>>) -> Vec<IngestorUid> {
-        let gone = {
-            let mut index = self.index.write();
-            index.apply(event)
+        let deleted = {
+            let mut cache = self.cache.write();
+            cache.apply(event)
         };
         self.version.send_modify(|version| *version += 1);
-        gone
+        deleted
     }
 
     /// Returns the current version of an Ingestor.
     #[must_use]
     pub fn get(&self, uid: &IngestorUid) -> Option<Arc<Ingestor>> {
-        self.read(|index| index.known.get(uid).cloned())
+        self.read(|cache| cache.index.get(uid).cloned())
     }
 
     /// Returns the Ingestor that owns the URL path for which `ingestor` asks, if that is another one.
     #[must_use]
     pub fn conflict(&self, ingestor: &Ingestor) -> Option<Owner> {
-        self.read(|index| index.known.conflict(ingestor).cloned())
+        self.read(|cache| cache.index.conflict(ingestor).cloned())
     }
 
     /// Returns the Ingestors that have changed or were deleted since `cursor`, and those whose URL path has gone to
     /// another Ingestor since then. Also returns the cursor for the next call.
     #[must_use]
     pub fn since(&self, cursor: Cursor) -> (Cursor, Since<IngestorUid>) {
-        let mut index = self.index.write();
-        index.known.since(cursor)
+        let mut cache = self.cache.write();
+        cache.index.since(cursor)
     }
 
     /// Returns all Ingestors in order of UID. It copies them, so call it rarely.
     #[must_use]
     pub fn all(&self) -> Vec<(IngestorUid, Arc<Ingestor>)> {
-        self.read(|index| {
-            let pairs = index.known.all();
+        self.read(|cache| {
+            let pairs = cache.index.all();
             pairs
                 .map(|(uid, it)| (uid.clone(), Arc::clone(it)))
                 .collect()
@@ -95,14 +95,14 @@ impl Ingestors {
     /// Returns the Ingestors that belong to some buckets, bucket by bucket.
     #[must_use]
     pub fn of_buckets(&self, buckets: &BTreeSet<Bucket>) -> Vec<IngestorUid> {
-        self.read(|index| index.known.of_buckets(buckets).cloned().collect())
+        self.read(|cache| cache.index.of_buckets(buckets).cloned().collect())
     }
 
     /// Returns the number of Ingestors in each bucket that has any.
     #[must_use]
     pub fn by_bucket(&self) -> BTreeMap<Bucket, u32> {
-        self.read(|index| {
-            let counts = index.known.by_bucket();
+        self.read(|cache| {
+            let counts = cache.index.by_bucket();
             counts
                 .map(|(bucket, count)| (bucket, u32::try_from(count).unwrap_or(u32::MAX)))
                 .collect()
@@ -112,7 +112,7 @@ impl Ingestors {
     /// Returns whether the first list of Ingestors was received completely.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        self.read(|index| index.complete)
+        self.read(|cache| cache.is_complete)
     }
 
     /// Returns a receiver that notices every event of the watch of Ingestors. [`Ingestors::since`] says what has
@@ -123,7 +123,7 @@ impl Ingestors {
     }
 
     fn read<T>(&self, look: impl FnOnce(&Cache) -> T) -> T {
-        look(&self.index.read())
+        look(&self.cache.read())
     }
 }
 
@@ -132,7 +132,7 @@ impl Cache {
         match event {
             Event::Init => {
                 self.listing = Some(BTreeMap::new());
-                self.listed.clear();
+                self.listed_uids.clear();
                 Vec::new()
             }
             Event::InitApply(object) => {
@@ -147,7 +147,7 @@ impl Cache {
                     Err(invalid) => invalid.metadata.uid,
                 };
                 let uid = uid.map(|uid| IngestorUid(uid.into()));
-                uid.inspect(|uid| self.known.remove(uid))
+                uid.inspect(|uid| self.index.remove(uid))
                     .into_iter()
                     .collect()
             }
@@ -161,11 +161,11 @@ impl Cache {
                 let uid = IngestorUid(ingestor.metadata.uid.as_deref()?.into());
                 let ingestor = Arc::new(ingestor);
                 if let Some(listing) = &mut self.listing {
-                    self.listed.insert(uid.clone());
+                    self.listed_uids.insert(uid.clone());
                     listing.insert(uid, ingestor);
                     None
                 } else {
-                    self.known.put(uid, ingestor)
+                    self.index.put(uid, ingestor)
                 }
             }
             Err(invalid) => {
@@ -173,10 +173,10 @@ impl Cache {
                 warn!(?namespace, ?name, error = %invalid.error, "ingestor can't be read; the last known version stays in force");
                 let uid = IngestorUid(invalid.metadata.uid?.into());
                 if let Some(listing) = &mut self.listing {
-                    if let Some(before) = self.known.get(&uid) {
+                    if let Some(before) = self.index.get(&uid) {
                         listing.insert(uid.clone(), Arc::clone(before));
                     }
-                    self.listed.insert(uid);
+                    self.listed_uids.insert(uid);
                 }
                 None
             }
@@ -184,23 +184,23 @@ impl Cache {
     }
 
     fn finish_list(&mut self) -> Vec<IngestorUid> {
-        self.complete = true;
+        self.is_complete = true;
         let Some(listing) = self.listing.take() else {
             return Vec::new();
         };
-        let listed = std::mem::take(&mut self.listed);
-        let before = self.known.all().map(|(uid, _)| uid);
+        let listed = std::mem::take(&mut self.listed_uids);
+        let before = self.index.all().map(|(uid, _)| uid);
         let missing = before.filter(|uid| !listing.contains_key(*uid));
         let missing: Vec<_> = missing.cloned().collect();
         for uid in &missing {
-            self.known.remove(uid);
+            self.index.remove(uid);
         }
-        let mut gone = missing;
-        gone.retain(|uid| !listed.contains(uid));
+        let mut deleted = missing;
+        deleted.retain(|uid| !listed.contains(uid));
         for (uid, ingestor) in listing {
-            gone.extend(self.known.put(uid, ingestor));
+            deleted.extend(self.index.put(uid, ingestor));
         }
-        gone
+        deleted
     }
 }
 

@@ -30,7 +30,7 @@ struct Running<V> {
     /// Stops the loop when it is dropped.
     _stop: DropGuard,
     wake: Arc<Notify>,
-    since: Instant,
+    started_at: Instant,
     /// Cancelled when the loop's task has ended.
     ended: CancellationToken,
 }
@@ -75,7 +75,7 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
             version,
             _stop: stop.clone().drop_guard(),
             wake: Arc::default(),
-            since: now,
+            started_at: now,
             ended: CancellationToken::new(),
         };
         let work = work(stop, Arc::clone(&running.wake));
@@ -104,11 +104,11 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
 
     /// Forgets the loops that have ended by themselves, as after a panic, and may start again. Returns their objects.
     pub(crate) fn take_ended(&mut self, now: Instant) -> Vec<K> {
-        let is_due = |running: &Running<V>| {
-            let age = now.saturating_duration_since(running.since);
+        let may_restart = |running: &Running<V>| {
+            let age = now.saturating_duration_since(running.started_at);
             running.ended.is_cancelled() && age >= RESTART_AFTER
         };
-        let ended = self.running.extract_if(|_, running| is_due(running));
+        let ended = self.running.extract_if(|_, running| may_restart(running));
         ended.map(|(key, _)| key).collect()
     }
 

@@ -73,7 +73,7 @@ struct Manager {
     context: Arc<Context>,
     /// The background tasks that the remediations and rules of the whole cluster need. This core runs those of
     /// namespaces whose bucket it owns. If a task applies a `RemediationRule`, the rule is the value.
-    all: HashMap<LoopKey, Option<RemediationRule>>,
+    wanted: HashMap<LoopKey, Option<RemediationRule>>,
     /// The tasks of this core, with the UID of the Namespace (in the type of Ingestors' UIDs). A Namespace that is
     /// created again gets another one.
     loops: Loops<LoopKey, IngestorUid>,
@@ -87,27 +87,27 @@ type Rule = DeserializeGuard<RemediationRule>;
 pub async fn manage(context: Arc<Context>) {
     context.load_core_account().await;
     let (remediations, writer) = reflector::store();
-    let strip = |one: &mut Meta| one.metadata.managed_fields = None;
+    let drop_managed_fields = |remediation: &mut Meta| remediation.metadata.managed_fields = None;
     let api: Api<Meta> = Api::all(context.client.clone());
-    let watching = watcher(api, client::watching()).modify(strip);
+    let watching = watcher(api, client::watching()).modify(drop_managed_fields);
     let watching = watching.backoff(Waits::default()).reflect(writer);
     let watching = watching.map(|event| event.map(|event| changed_namespace(&event)));
     let watching = retry_on_error(watching, &context);
     let (rules, writer) = reflector::store();
     let api: Api<Rule> = Api::all(context.client.clone());
-    let others = watcher(api, client::watching()).backoff(Waits::default());
-    let others = others.reflect(writer);
-    let others = others.map(|event| event.map(|_| WatchUpdate::Rules));
-    let others = retry_on_error(others, &context);
-    let mut watching = pin!(stream::select(watching, others));
+    let rule_updates = watcher(api, client::watching()).backoff(Waits::default());
+    let rule_updates = rule_updates.reflect(writer);
+    let rule_updates = rule_updates.map(|event| event.map(|_| WatchUpdate::Rules));
+    let rule_updates = retry_on_error(rule_updates, &context);
+    let mut watching = pin!(stream::select(watching, rule_updates));
     let mut manager = Manager {
         loops: Loops::new("engine: remediations", context.tasks.clone(), &context.stop),
         context: Arc::clone(&context),
-        all: HashMap::new(),
+        wanted: HashMap::new(),
     };
     while let ControlFlow::Continue(event) = context.next_resync(watching.next()).await {
         if event.is_some() {
-            manager.all = wanted_loops(&remediations.state(), &rules.state());
+            manager.wanted = wanted_loops(&remediations.state(), &rules.state());
         }
         manager.reconcile();
         match event {
@@ -145,7 +145,7 @@ fn retry_on_error<'s>(
 /// Returns the namespace of the remediation that was changed or deleted; `None` if it may be any namespace.
 fn changed_namespace(event: &Event<Meta>) -> WatchUpdate {
     WatchUpdate::Remediations(match event {
-        Event::Apply(one) | Event::Delete(one) => one.metadata.namespace.clone(),
+        Event::Apply(object) | Event::Delete(object) => object.metadata.namespace.clone(),
         Event::Init | Event::InitApply(_) | Event::InitDone => None,
     })
 }
@@ -155,8 +155,8 @@ fn wanted_loops(
     remediations: &[Arc<Meta>],
     rules: &[Arc<Rule>],
 ) -> HashMap<LoopKey, Option<RemediationRule>> {
-    let namespaces = remediations.iter().filter_map(|one| {
-        let namespace = one.metadata.namespace.clone()?;
+    let namespaces = remediations.iter().filter_map(|remediation| {
+        let namespace = remediation.metadata.namespace.clone()?;
         Some((LoopKey::Namespace(namespace), None))
     });
     let rules = rules.iter().filter_map(|rule| {
@@ -187,26 +187,26 @@ impl Manager {
     fn reconcile(&mut self) {
         let context = &self.context;
         let owned = context.ownership.owned();
-        let ours = self.all.keys().filter_map(|key| {
+        let owned_loops = self.wanted.keys().filter_map(|key| {
             let (LoopKey::Namespace(namespace) | LoopKey::Rule(namespace, ..)) = key;
             let uid = IngestorUid(context.namespaces.uid(namespace)?);
-            let is_ours = owned.contains(&Bucket::of(&uid));
-            is_ours.then_some((key.clone(), uid))
+            let is_owned = owned.contains(&Bucket::of(&uid));
+            is_owned.then_some((key.clone(), uid))
         });
         let now = context.clock.instant();
-        for (key, uid) in self.loops.reconcile(ours.collect(), now) {
+        for (key, uid) in self.loops.reconcile(owned_loops.collect(), now) {
             self.start(key, uid, now);
         }
     }
 
     fn start(&mut self, key: LoopKey, uid: IngestorUid, now: Instant) {
-        let (context, owned) = (Arc::clone(&self.context), uid.clone());
-        let rule = self.all.get(&key).cloned().flatten();
+        let (context, namespace_uid) = (Arc::clone(&self.context), uid.clone());
+        let rule = self.wanted.get(&key).cloned().flatten();
         let (LoopKey::Namespace(namespace) | LoopKey::Rule(namespace, ..)) = key.clone();
         self.loops.start(key, uid, now, |stop, wake| async move {
             let working: BoxFuture<'static, ()> = match rule {
-                Some(rule) => rules::run(context, owned, rule).boxed(),
-                None => NamespaceRemediations::new(context, namespace, owned)
+                Some(rule) => rules::run(context, namespace_uid, rule).boxed(),
+                None => NamespaceRemediations::new(context, namespace, namespace_uid)
                     .run(wake)
                     .boxed(),
             };

@@ -24,7 +24,7 @@ pub fn scope_words(source: Inside<'_>, namespace: &str) -> String {
 }
 
 /// Returns the RBAC rules that the source needs to read its objects or logs, as YAML.
-fn rules(watched: &Watched<'_>) -> String {
+fn source_rules(watched: &Watched<'_>) -> String {
     let group = if watched.group.is_empty() {
         "\"\""
     } else {
@@ -34,9 +34,10 @@ fn rules(watched: &Watched<'_>) -> String {
     let rule = |resource: &str, verbs: &str| {
         format!("  - {{ apiGroups: [{group}], resources: [{resource}], verbs: [{verbs}] }}\n")
     };
-    let part = watched.subresource;
-    let part = part.map(|part| rule(&format!("{resource}/{part}"), "get"));
-    rule(resource, "list, watch") + &part.unwrap_or_default()
+    let subresource = watched.subresource;
+    let subresource =
+        subresource.map(|subresource| rule(&format!("{resource}/{subresource}"), "get"));
+    rule(resource, "list, watch") + &subresource.unwrap_or_default()
 }
 
 /// Returns the name of a namespace for YAML, in quotes if YAML would read it as a number or a boolean.
@@ -60,61 +61,81 @@ pub fn source_yaml(
     verb: &str,
     core: Option<&CoreAccount>,
 ) -> String {
-    let (kind, place) = (resource(source), scope_words(source, namespace));
+    let (kind, scope) = (resource(source), scope_words(source, namespace));
     let watched = source.watched();
-    let part = watched.subresource;
-    let denied = part.filter(|_| verb == "get");
-    let denied = denied.map_or_else(|| kind.clone(), |part| format!("{kind}/{part}"));
-    let name = part.map_or_else(String::new, |part| format!("-{part}"));
-    let within = (!watched.all_namespaces).then_some(namespace);
+    let subresource = watched.subresource;
+    let denied = subresource.filter(|_| verb == "get");
+    let denied = denied.map_or_else(
+        || kind.clone(),
+        |subresource| format!("{kind}/{subresource}"),
+    );
+    let name = subresource.map_or_else(String::new, |subresource| format!("-{subresource}"));
+    let role_namespace = (!watched.all_namespaces).then_some(namespace);
     grant_yaml(
-        &format!("{verb} {denied} {place}"),
+        &format!("{verb} {denied} {scope}"),
         (namespace, ACCOUNT, core),
         &format!("{ACCOUNT}-{kind}{name}"),
-        within,
-        &rules(&watched),
+        role_namespace,
+        &source_rules(&watched),
     )
 }
 
-/// Returns the YAML of a role with these rules and of its binding to a service account, `within` a namespace or
+/// Returns the YAML of a role with these rules and of its binding to a service account, `role_namespace` a namespace or
 /// everywhere. Outside of its own namespace (`home`), the account is one in the core's namespace, which the core has
 /// to be allowed to impersonate. `denied` says what is missing, such as `list pods in namespace a`.
 pub(crate) fn grant_yaml(
     denied: &str,
     (home, account, core): (&str, &str, Option<&CoreAccount>),
     name: &str,
-    within: Option<&str>,
+    role_namespace: Option<&str>,
     rules: &str,
 ) -> String {
     // Accounts of several namespaces may have the same rights at one place.
-    let bound = if within == Some(home) {
+    let binding_name = if role_namespace == Some(home) {
         name.to_owned()
     } else {
         format!("{home}-{name}")
     };
-    let Some(core) = core.filter(|_| within != Some(home)) else {
-        let granted = role_and_binding(within, (name, &bound), rules, (home, account));
+    let Some(core) = core.filter(|_| role_namespace != Some(home)) else {
+        let granted = role_and_binding(
+            role_namespace,
+            (name, &binding_name),
+            rules,
+            (home, account),
+        );
         return format!("# {home}/{account} may not {denied}. This grants it:\n{granted}");
     };
     let account = CoreAccount::elsewhere(account, home);
-    let own = &core.namespace;
-    let granted = role_and_binding(within, (name, &bound), rules, (own, &account));
-    let acts = format!(
+    let core_namespace = &core.namespace;
+    let granted = role_and_binding(
+        role_namespace,
+        (name, &binding_name),
+        rules,
+        (core_namespace, &account),
+    );
+    let impersonation = format!(
         "  - {{ apiGroups: [\"\"], resources: [serviceaccounts], resourceNames: [{account}], verbs: [impersonate] }}\n"
     );
-    let acts = role_and_binding(Some(own), (&account, &account), &acts, (own, &core.name));
-    format!("# {own}/{account} may not {denied}. This grants it:\n{granted}---\n{acts}")
+    let impersonation = role_and_binding(
+        Some(core_namespace),
+        (&account, &account),
+        &impersonation,
+        (core_namespace, &core.name),
+    );
+    format!(
+        "# {core_namespace}/{account} may not {denied}. This grants it:\n{granted}---\n{impersonation}"
+    )
 }
 
 /// Returns the YAML of a role and of its binding to a service account. `names` are those of the two.
 fn role_and_binding(
-    within: Option<&str>,
-    (name, bound): (&str, &str),
+    role_namespace: Option<&str>,
+    (name, binding_name): (&str, &str),
     rules: &str,
     (home, account): (&str, &str),
 ) -> String {
-    let (role, place) = match within {
-        Some(within) => ("Role", format!(", namespace: {}", quoted(within))),
+    let (role, scope) = match role_namespace {
+        Some(role_namespace) => ("Role", format!(", namespace: {}", quoted(role_namespace))),
         None => ("ClusterRole", String::new()),
     };
     let home = quoted(home);
@@ -122,12 +143,12 @@ fn role_and_binding(
         "\
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {role}
-metadata: {{ name: {name}{place} }}
+metadata: {{ name: {name}{scope} }}
 rules:
 {rules}---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {role}Binding
-metadata: {{ name: {bound}{place} }}
+metadata: {{ name: {binding_name}{scope} }}
 roleRef: {{ apiGroup: rbac.authorization.k8s.io, kind: {role}, name: {name} }}
 subjects: [{{ kind: ServiceAccount, name: {account}, namespace: {home} }}]
 "
@@ -202,15 +223,15 @@ mod tests {
         let informer: Informer = serde_json::from_value(everywhere).unwrap();
         let yaml = source_yaml(Inside::Objects(&informer), "team", "list", Some(&core));
         assert!(yaml.starts_with("# zen-system/zen-source.team may not list pods in all"));
-        let [_, reads, acts, binding] = &parsed(&yaml)[..] else {
+        let [_, reads, impersonation, binding] = &parsed(&yaml)[..] else {
             panic!("{yaml}")
         };
         let subject = |name: &str| json!([{ "kind": "ServiceAccount", "name": name, "namespace": "zen-system" }]);
         assert_eq!(reads["subjects"], subject("zen-source.team"));
-        let rule = &acts["rules"][0];
+        let rule = &impersonation["rules"][0];
         assert_eq!(rule["resourceNames"], json!(["zen-source.team"]));
         assert_eq!(rule["verbs"], json!(["impersonate"]));
-        for object in [acts, binding] {
+        for object in [impersonation, binding] {
             assert_eq!(object["metadata"]["namespace"], "zen-system");
         }
         assert_eq!(binding["subjects"], subject("zen-fabric-core"));

@@ -104,21 +104,21 @@ impl Sources {
         gauges: SourceGauges,
         stop: &CancellationToken,
     ) {
-        let mut table = self.states.lock();
+        let mut states = self.states.lock();
         if stop.is_cancelled() {
             return;
         }
         self.by_ingestor.set(uid, Some(gauges));
-        table.by_uid.insert(uid.clone(), Arc::new(state));
-        table.changed.insert(uid.clone());
+        states.by_uid.insert(uid.clone(), Arc::new(state));
+        states.changed.insert(uid.clone());
     }
 
     /// Removes the state of an Ingestor's source, since this core has stopped following its objects or logs.
     fn remove(&self, uid: &IngestorUid) {
-        let mut table = self.states.lock();
+        let mut states = self.states.lock();
         self.by_ingestor.set(uid, None);
-        table.by_uid.remove(uid);
-        table.changed.insert(uid.clone());
+        states.by_uid.remove(uid);
+        states.changed.insert(uid.clone());
     }
 }
 
@@ -129,7 +129,7 @@ struct Manager {
     /// when it changes.
     loops: Loops<IngestorUid, String>,
     owned: BTreeSet<Bucket>,
-    ingestors: Cursor,
+    cursor: Cursor,
 }
 
 /// Follows the objects and logs that Ingestors ask for, if this core owns their buckets, until it stops.
@@ -141,7 +141,7 @@ pub async fn manage(context: Arc<Context>, sources: Arc<Sources>) {
         sources,
         loops: Loops::new("engine: source", context.tasks.clone(), &context.stop),
         owned: BTreeSet::new(),
-        ingestors: Cursor::default(),
+        cursor: Cursor::default(),
     };
     manager.reconcile();
     let no_event = std::future::pending::<Option<()>>;
@@ -153,10 +153,10 @@ pub async fn manage(context: Arc<Context>, sources: Arc<Sources>) {
 impl Manager {
     /// Begins or stops to follow objects and logs, for Ingestors that have changed or moved between cores.
     fn reconcile(&mut self) {
-        let before = std::mem::replace(&mut self.owned, self.context.ownership.owned());
-        let moved = &before ^ &self.owned;
-        let (cursor, changed) = self.context.ingestors.since(self.ingestors);
-        self.ingestors = cursor;
+        let owned_before = std::mem::replace(&mut self.owned, self.context.ownership.owned());
+        let moved_buckets = &owned_before ^ &self.owned;
+        let (cursor, changed) = self.context.ingestors.since(self.cursor);
+        self.cursor = cursor;
         let changed = match changed {
             Since::These(uids) => uids,
             Since::All => {
@@ -168,7 +168,7 @@ impl Manager {
         for uid in changed {
             self.reconcile_source(&uid);
         }
-        for uid in self.context.ingestors.of_buckets(&moved) {
+        for uid in self.context.ingestors.of_buckets(&moved_buckets) {
             self.reconcile_source(&uid);
         }
         for uid in self.loops.take_ended(self.context.clock.instant()) {
@@ -180,8 +180,8 @@ impl Manager {
 
     /// Starts or stops the source of an Ingestor on this core, if that is due.
     fn reconcile_source(&mut self, uid: &IngestorUid) {
-        let ours = self.owned.contains(&Bucket::of(uid));
-        let ingestor = self.context.ingestors.get(uid).filter(|_| ours);
+        let is_owned = self.owned.contains(&Bucket::of(uid));
+        let ingestor = self.context.ingestors.get(uid).filter(|_| is_owned);
         let wanted = ingestor.as_deref().and_then(enabled_source);
         let digest = wanted.map(cursor::digest);
         if self.loops.version(uid) == digest.as_ref() {

@@ -30,13 +30,13 @@ struct Receiver {
 #[derive(Default)]
 struct Requests {
     status: AtomicU16,
-    taken: Mutex<Vec<(HeaderMap, Value)>>,
+    accepted: Mutex<Vec<(HeaderMap, Value)>>,
     refused: Mutex<Vec<Value>>,
 }
 
 /// Answers a request with which a Destination delivers Observations. The body of the answer is longer than
 /// `zen-fabric` reads.
-async fn take(
+async fn receive(
     State(requests): State<Arc<Requests>>,
     headers: HeaderMap,
     body: String,
@@ -49,7 +49,7 @@ fn judge(requests: &Requests, headers: HeaderMap, body: &str) -> StatusCode {
     let status = StatusCode::from_u16(requests.status.load(Ordering::SeqCst)).unwrap();
     let is_poison = body.to_string().contains("poison");
     if status.is_success() && !is_poison {
-        requests.taken.lock().unwrap().push((headers, body));
+        requests.accepted.lock().unwrap().push((headers, body));
         return status;
     }
     requests.refused.lock().unwrap().push(body);
@@ -67,7 +67,7 @@ impl Receiver {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/in", listener.local_addr().unwrap());
         let router = Router::new()
-            .route("/in", any(take))
+            .route("/in", any(receive))
             .with_state(Arc::clone(&requests));
         let serving = tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
         Self {
@@ -77,14 +77,14 @@ impl Receiver {
         }
     }
 
-    fn answers(&self, status: u16) {
+    fn answer_with(&self, status: u16) {
         self.requests.status.store(status, Ordering::SeqCst);
     }
 
     /// Returns the names of the Observations that the receiver has accepted, in their order.
     fn names(&self) -> Vec<String> {
-        let taken = self.requests.taken.lock().unwrap();
-        let names = taken
+        let accepted = self.requests.accepted.lock().unwrap();
+        let names = accepted
             .iter()
             .map(|(_, body)| &body["data"]["metadata"]["name"]);
         names
@@ -177,7 +177,7 @@ async fn webhook_gets_new_severe_observations() {
     observe(&dev, "third", "critical").await;
     let hook = status(&dev, "hook", |status, _| status.sent == 2).await;
     assert_eq!(receiver.names(), ["first", "third"]);
-    let (headers, event) = receiver.requests.taken.lock().unwrap()[0].clone();
+    let (headers, event) = receiver.requests.accepted.lock().unwrap()[0].clone();
     assert_eq!(event["id"], first.uid().unwrap());
     documented::assert_observation(&event);
     assert_eq!(headers["webhook-id"], *first.uid().unwrap());
@@ -199,7 +199,7 @@ async fn webhook_gets_new_severe_observations() {
 async fn rejected_message_is_reported_and_resent() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let receiver = Receiver::new().await;
-    receiver.answers(503);
+    receiver.answer_with(503);
     create(&dev, "hook", json!({ "webhook": { "url": receiver.url } })).await;
     observe(&dev, "first", "info").await;
     let behind = |status: &DestinationStatus| {
@@ -207,7 +207,7 @@ async fn rejected_message_is_reported_and_resent() {
         source.is_some_and(|source| source.behind_since.is_some())
     };
     status(&dev, "hook", |status, _| behind(status)).await;
-    receiver.answers(200);
+    receiver.answer_with(200);
     let hook = status(&dev, "hook", |status, _| status.sent == 1).await;
     assert!(!behind(&hook));
     // Observations that the receiver or a gateway never takes hold up no other.
@@ -227,7 +227,7 @@ async fn rejected_message_is_reported_and_resent() {
 async fn dead_receiver_is_reported_after_takeover() {
     let (dir, dev) = Dev::fresh(&[]).await;
     let receiver = Receiver::new().await;
-    receiver.answers(503);
+    receiver.answer_with(503);
     create(&dev, "hook", json!({ "webhook": { "url": receiver.url } })).await;
     observe(&dev, "first", "info").await;
     let behind_since = |status: DestinationStatus| status.source.unwrap().behind_since;
@@ -243,7 +243,7 @@ async fn dead_receiver_is_reported_after_takeover() {
     .await;
     let after = status(&dev, "hook", fails).await;
     assert_eq!(behind_since(after), before);
-    receiver.answers(200);
+    receiver.answer_with(200);
     let after = status(&dev, "hook", |status, _| status.sent == 1).await;
     assert_eq!(behind_since(after), None);
 }
@@ -265,16 +265,16 @@ async fn chat_needs_secret_and_gets_digests() {
         observe(&dev, &format!("number-{number}"), "low").await;
     }
     status(&dev, "chat", |status, _| status.sent == 30).await;
-    let taken = receiver.requests.taken.lock().unwrap().clone();
-    assert!(taken.len() < 10, "{} messages", taken.len());
-    let text = taken[0].1["blocks"][0]["text"]["text"].as_str().unwrap();
-    assert!(text.contains("<!channel>") && !taken[0].1["text"].to_string().contains("<!"));
+    let accepted = receiver.requests.accepted.lock().unwrap().clone();
+    assert!(accepted.len() < 10, "{} messages", accepted.len());
+    let text = accepted[0].1["blocks"][0]["text"]["text"].as_str().unwrap();
+    assert!(text.contains("<!channel>") && !accepted[0].1["text"].to_string().contains("<!"));
     // An Observation that the chat can't show comes again without texts of senders.
     observe_in(&dev, "demo", "unshowable", "high", "poison").await;
     status(&dev, "chat", |status, _| status.sent == 31).await;
     let last = receiver
         .requests
-        .taken
+        .accepted
         .lock()
         .unwrap()
         .last()
@@ -287,8 +287,10 @@ async fn chat_needs_secret_and_gets_digests() {
     status(&dev, "teams", |_, ready| ready.starts_with("True")).await;
     observe(&dev, "for-teams", "high").await;
     status(&dev, "teams", |status, _| status.sent == 1).await;
-    let taken = receiver.requests.taken.lock().unwrap().clone();
-    let cards = taken.iter().filter(|(_, body)| body["type"] == "message");
+    let accepted = receiver.requests.accepted.lock().unwrap().clone();
+    let cards = accepted
+        .iter()
+        .filter(|(_, body)| body["type"] == "message");
     let cards: Vec<_> = cards.map(|(_, body)| &body["attachments"][0]).collect();
     assert_eq!(cards.len(), 1);
     assert_eq!(
@@ -370,12 +372,12 @@ async fn pagerduty_gets_singles_and_batches_are_lists() {
     }
     status(&dev, "pager", |status, _| status.sent == 2).await;
     status(&dev, "list", |status, _| status.sent == 3).await;
-    let events = pager.requests.taken.lock().unwrap().clone();
+    let events = pager.requests.accepted.lock().unwrap().clone();
     let actions = events.iter().map(|(_, event)| &event["event_action"]);
     assert!(actions.eq(["trigger", "resolve"]));
     assert_eq!(events[0].1["dedup_key"], events[1].1["dedup_key"]);
     assert_eq!(events[0].1["routing_key"], "R0");
-    let lists = list.requests.taken.lock().unwrap().clone();
+    let lists = list.requests.accepted.lock().unwrap().clone();
     let events = lists.iter().flat_map(|(_, list)| list.as_array().unwrap());
     let names = events.map(|event| &event["subject"]);
     assert!(names.eq(["down", "odd", "up"]));
@@ -433,7 +435,7 @@ async fn custom_body_goes_to_secret_url() {
     observe(&dev, "first", "high").await;
     let hook = status(&dev, "hook", |status, _| status.sent == 1).await;
     assert_eq!(hook.to.as_deref(), receiver.url.split('/').nth(2));
-    let (headers, body) = receiver.requests.taken.lock().unwrap()[0].clone();
+    let (headers, body) = receiver.requests.accepted.lock().unwrap()[0].clone();
     assert_eq!(body, json!({ "text": "<!channel>", "ok": false }));
     assert_eq!(headers["content-type"], "application/json");
 }
@@ -504,9 +506,9 @@ async fn alert_changes_arrive_in_order_despite_kills() {
         }
         for receiver in &receivers {
             found("the receiver hears it", async || {
-                let taken = receiver.requests.taken.lock().unwrap().clone();
-                let heard: Vec<bool> = taken.iter().flat_map(|(_, body)| ends(body)).collect();
-                assert!(heard.len() <= history.len(), "{taken:?}");
+                let accepted = receiver.requests.accepted.lock().unwrap().clone();
+                let heard: Vec<bool> = accepted.iter().flat_map(|(_, body)| ends(body)).collect();
+                assert!(heard.len() <= history.len(), "{accepted:?}");
                 (heard == history).then_some(())
             })
             .await;

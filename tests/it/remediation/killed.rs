@@ -23,7 +23,7 @@ const AT_ONCE: usize = 8;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Death {
     pub(super) call: usize,
-    pub(super) is_done: bool,
+    pub(super) is_executed: bool,
 }
 
 /// Record of the API requests that the simulated cores of one namespace have sent.
@@ -38,7 +38,12 @@ pub(super) struct Requests {
 
 /// Returns a Kubernetes client for a simulated core, which dies at the moment `death`. From then on, none of its
 /// requests is answered.
-fn mortal(inner: Client, team: &Team, death: Option<Death>, requests: &Arc<Requests>) -> Client {
+fn dying_client(
+    inner: Client,
+    team: &Team,
+    death: Option<Death>,
+    requests: &Arc<Requests>,
+) -> Client {
     let (home, requests) = (format!("/namespaces/{}/", team.name), Arc::clone(requests));
     let service = tower::service_fn(move |request: Request<Body>| {
         let (inner, home, requests) = (inner.clone(), home.clone(), Arc::clone(&requests));
@@ -53,17 +58,17 @@ fn mortal(inner: Client, team: &Team, death: Option<Death>, requests: &Arc<Reque
                 0
             };
             let dies = death.filter(|death| death.call == call);
-            if dies.is_some_and(|death| !death.is_done) {
+            if dies.is_some_and(|death| !death.is_executed) {
                 requests.dead.cancel();
             }
             if death.is_some() && requests.dead.is_cancelled() {
                 std::future::pending::<()>().await;
             }
-            let is_trial = uri.contains("dryRun")
+            let is_dry_run = uri.contains("dryRun")
                 || String::from_utf8_lossy(&body).contains(r#""dryRun":["All"]"#);
             let is_change = [Method::PATCH, Method::DELETE].contains(&head.method)
                 && !uri.contains("zen.watcher.io")
-                && !is_trial;
+                && !is_dry_run;
             let answer = inner
                 .send(Request::from_parts(head, body.to_vec().into()))
                 .await?;
@@ -90,17 +95,17 @@ pub(super) async fn with_dying_core(
     let requests = Arc::new(Requests::default());
     let core = |death| {
         let client = world.cluster.client(&User::core()).unwrap();
-        World::core_with(mortal(client, team, death, &requests), team)
+        World::core_with(dying_client(client, team, death, &requests), team)
     };
     let first = core(Some(death));
-    let goes_on = async {
+    let takeover = async {
         requests.dead.cancelled().await;
         drop(first);
         let _second = core(None);
         std::future::pending::<()>().await;
     };
     tokio::select! {
-        () = goes_on => {}
+        () = takeover => {}
         _ = ends => {}
     }
     requests
@@ -113,12 +118,12 @@ pub(super) async fn die_at_every_call(
     case: impl AsyncFn(String, Death) -> bool,
 ) -> [usize; 2] {
     let mut rounds = [0, 0];
-    for (is_done, round) in [false, true].into_iter().zip(&mut rounds) {
+    for (is_executed, round) in [false, true].into_iter().zip(&mut rounds) {
         loop {
             let one = |call| {
                 case(
-                    format!("{prefix}-{is_done}-{call}"),
-                    Death { call, is_done },
+                    format!("{prefix}-{is_executed}-{call}"),
+                    Death { call, is_executed },
                 )
             };
             let calls = *round * AT_ONCE + 1..=(*round + 1) * AT_ONCE;
@@ -163,9 +168,9 @@ async fn survives(world: &World, name: &str, action: &Value, death: Death) -> bo
     }
     team.create(&object).await.unwrap();
     let ends = async {
-        let shown = team.until("one", "Proposed").await;
+        let shown = team.until_phase("one", "Proposed").await;
         team.approve("one", &shown, "admin").await.unwrap();
-        team.until("one", "Succeeded").await;
+        team.until_phase("one", "Succeeded").await;
     };
     let requests = with_dying_core(world, &team, death, ends).await;
     let changes = requests.changes.load(Ordering::SeqCst);

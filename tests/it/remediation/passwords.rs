@@ -84,7 +84,7 @@ async fn plan_hides_and_undo_restores() {
         "spec: { template: { spec: { containers: [{ name: db, image: 'postgres:18' }] } } }";
     let one = patching("apps/v1", "Deployment", patch);
     team.create(&one).await.unwrap();
-    let status = team.until("a", "Proposed").await;
+    let status = team.until_phase("a", "Proposed").await;
     let observation = team.until_observation("remediation_proposed").await;
     assert!(status.to_string().contains("postgres:18"), "{status}");
     for text in [status.to_string(), observation.to_string()] {
@@ -93,9 +93,9 @@ async fn plan_hides_and_undo_restores() {
     let env = "/spec/template/spec/containers/0/env/0/value";
     let deployed = async || team.get("apps/v1/deployments/db").await;
     team.approve("a", &status, "admin").await.unwrap();
-    let changed = team.until("a", "Succeeded").await;
+    let changed = team.until_phase("a", "Succeeded").await;
     assert_eq!(deployed().await.pointer(env), None);
     team.decide("a", &changed, "admin", "Undo").await.unwrap();
-    team.until("a", "Undone").await;
+    team.until_phase("a", "Undone").await;
     assert_eq!(deployed().await.pointer(env), Some(&PASSWORD.into()));
 }

@@ -67,7 +67,7 @@ async fn observe(team: &Team, ingestor: &Value, door: &str) {
     team.create(&observation(ingestor, door)).await.unwrap();
 }
 
-async fn green(team: &Team) -> usize {
+async fn green_doors(team: &Team) -> usize {
     let maps: Api<ConfigMap> = Api::namespaced(team.client.clone(), &team.name);
     let all = maps.list(&Default::default()).await.unwrap();
     let data = all.items.into_iter().filter_map(|map| map.data);
@@ -96,7 +96,7 @@ async fn limits_hold_while_cores_die() {
 
     let begun = Instant::now();
     observe(&team, &source, "door-0").await;
-    eventually("a door is green", async || green(&team).await == 1).await;
+    eventually("a door is green", async || green_doors(&team).await == 1).await;
     println!("from the Observation to the change: {:?}", begun.elapsed());
 
     let doors: Vec<String> = (1..AT_ONCE)
@@ -131,7 +131,7 @@ async fn limits_hold_while_cores_die() {
         phases.filter(|phase| *phase == wanted).count()
     };
     assert_eq!(phase(Phase::Succeeded), PER_HOUR);
-    assert_eq!(green(&team).await, PER_HOUR);
+    assert_eq!(green_doors(&team).await, PER_HOUR);
     assert!(phase(Phase::Proposed) <= 20, "{}", phase(Phase::Proposed));
 }
 

@@ -160,13 +160,13 @@ impl World {
             objects.extend(serde_saphyr::from_multiple::<Value>(file).unwrap());
         }
         let subject = |kind: &str, name: &str| json!({ "kind": kind, "name": name, "apiGroup": "rbac.authorization.k8s.io" });
-        let zarem = "zenagentremediations";
+        let remediations = "zenagentremediations";
         let zen = "zen.watcher.io";
         for (name, verbs) in [
             ("writer", &["get", "create", "patch"][..]),
             ("boss", &["get", "patch", "approve"]),
         ] {
-            let kinds = [zarem, "remediationrules"];
+            let kinds = [remediations, "remediationrules"];
             objects.extend(role(name, zen, &kinds, verbs, &subject("User", name)));
         }
         // Of every namespace, zen-remediator among them.
@@ -192,8 +192,8 @@ impl World {
             let object = json!({
                 "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name },
             });
-            let made = create(&self.admin, "", &object).await.unwrap();
-            let uid = IngestorUid(made["metadata"]["uid"].as_str().unwrap().into());
+            let created = create(&self.admin, "", &object).await.unwrap();
+            let uid = IngestorUid(created["metadata"]["uid"].as_str().unwrap().into());
             if self.buckets.lock().unwrap().insert(Bucket::of(&uid)) {
                 break uid;
             }
@@ -262,7 +262,11 @@ impl Team {
     }
 
     /// Changes a remediation.
-    pub(super) async fn merge(&self, name: &str, patch: &Value) -> Result<Value, String> {
+    pub(super) async fn patch_remediation(
+        &self,
+        name: &str,
+        patch: &Value,
+    ) -> Result<Value, String> {
         self.patch(&format!("{REMEDIATIONS}/{name}"), patch).await
     }
 
@@ -282,42 +286,47 @@ impl Team {
     pub(super) async fn approve(
         &self,
         name: &str,
-        shown: &Value,
+        status: &Value,
         by: &str,
     ) -> Result<Value, String> {
-        self.decide(name, shown, by, "Approve").await
+        self.decide(name, status, by, "Approve").await
     }
 
     pub(super) async fn decide(
         &self,
         name: &str,
-        shown: &Value,
+        status: &Value,
         by: &str,
         decision: &str,
     ) -> Result<Value, String> {
-        let approval = json!({ "decision": decision, "plan": shown["plan"], "by": by });
+        let approval = json!({ "decision": decision, "plan": status["plan"], "by": by });
         let patch = json!({ "spec": { "approval": approval } });
-        self.merge(name, &patch).await
+        self.patch_remediation(name, &patch).await
     }
 
     /// Waits until the remediation `name` is in this phase, and returns its status.
-    pub(super) async fn until(&self, name: &str, phase: &str) -> Value {
-        self.until_is(name, phase, |status| status["phase"] == phase)
+    pub(super) async fn until_phase(&self, name: &str, phase: &str) -> Value {
+        self.until_status(name, phase, |status| status["phase"] == phase)
             .await
     }
 
     /// Waits until the condition of the remediation `name` has this reason, and returns the remediation's status.
     pub(super) async fn until_reason(&self, name: &str, reason: &str) -> Value {
-        let is = |status: &Value| status["conditions"][0]["reason"] == reason;
-        self.until_is(name, reason, is).await
+        let matches = |status: &Value| status["conditions"][0]["reason"] == reason;
+        self.until_status(name, reason, matches).await
     }
 
-    async fn until_is(&self, name: &str, what: &str, is: impl Fn(&Value) -> bool) -> Value {
+    async fn until_status(
+        &self,
+        name: &str,
+        what: &str,
+        matches: impl Fn(&Value) -> bool,
+    ) -> Value {
         let mut last = Value::Null;
         let waiting = async {
             loop {
                 last = self.get(&format!("{REMEDIATIONS}/{name}")).await["status"].take();
-                if is(&last) {
+                if matches(&last) {
                     return;
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;

@@ -12,20 +12,20 @@ const MAX_QUEUED_BYTES: usize = 64 * 1_024 * 1_024;
 #[derive(Debug)]
 pub(super) struct QueueShare {
     total: Arc<Mutex<usize>>,
-    own: usize,
+    bytes: usize,
 }
 
 impl QueueShare {
     pub(super) const fn new(total: Arc<Mutex<usize>>) -> Self {
-        Self { total, own: 0 }
+        Self { total, bytes: 0 }
     }
 
     /// Records the size of this Destination's queue. Returns how large it may be: as large as what is still free, so
     /// that many full queues leave room for others.
-    pub(super) fn update(&mut self, own: usize) -> usize {
+    pub(super) fn update(&mut self, bytes: usize) -> usize {
         let mut total = self.total.lock();
-        *total = (*total + own).saturating_sub(self.own);
-        self.own = own;
+        *total = (*total + bytes).saturating_sub(self.bytes);
+        self.bytes = bytes;
         MAX_QUEUED_BYTES.saturating_sub(*total)
     }
 }
@@ -48,9 +48,9 @@ mod tests {
             .collect();
         for _ in 0..1_000 {
             for share in &mut shares {
-                let own = share.own;
-                if own < share.update(own) {
-                    share.update(own + 100_000);
+                let bytes = share.bytes;
+                if bytes < share.update(bytes) {
+                    share.update(bytes + 100_000);
                 }
             }
         }

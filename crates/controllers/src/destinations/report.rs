@@ -18,7 +18,7 @@ use ops::kube::failure::Failure;
 use resources::status::{Target, replace_or_get};
 
 /// Time limit for writing a Destination's status a last time when this core stops sending for the Destination.
-const LAST_WRITE: Duration = Duration::from_secs(2);
+const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl DestinationLoop {
     /// Starts to write the Destination's status if that is due. Returns when to check again.
@@ -26,27 +26,30 @@ impl DestinationLoop {
         if self.writing.is_some() {
             return None;
         }
-        if self.not_before > now.instant {
-            return Some(self.not_before);
+        if self.next_status_check > now.instant {
+            return Some(self.next_status_check);
         }
         let mut state = self.state.clone();
         if let FeedState::Stands(trouble) = self.informer.feed.standing() {
-            state.behind.get_or_insert(now.wall);
+            state.behind_since.get_or_insert(now.wall);
             state.ready =
                 ConditionState::new(false, "SourceUnavailable", source_trouble_message(&trouble));
         }
-        self.common.metrics.set_behind(&self.name, state.behind);
+        self.common
+            .metrics
+            .set_behind(&self.name, state.behind_since);
         let status = state.status(&self.stored, now.wall);
         let is_chat = matches!(Batching::for_spec(&self.stored.spec), Batching::Digest(_));
-        self.not_before = now.instant + POLL_EVERY;
-        let at = self.written + write_delay(self.stored.status.as_ref(), &status, is_chat)?;
-        if at > now.instant {
-            return Some(at);
+        self.next_status_check = now.instant + POLL_EVERY;
+        let write_at =
+            self.written_at + write_delay(self.stored.status.as_ref(), &status, is_chat)?;
+        if write_at > now.instant {
+            return Some(write_at);
         }
         let Some(owner) = self.context.status_owner(&self.uid) else {
-            return Some(self.not_before);
+            return Some(self.next_status_check);
         };
-        let writing = write(
+        let writing = write_status(
             self.context.client.clone(),
             self.stored.clone(),
             owner,
@@ -56,14 +59,14 @@ impl DestinationLoop {
         None
     }
 
-    pub(super) fn on_status_written(&mut self, written: Result<Destination, Failure>) {
+    pub(super) fn on_status_written(&mut self, result: Result<Destination, Failure>) {
         let now = self.context.now().instant;
-        self.written = now;
-        match written {
+        self.written_at = now;
+        match result {
             Ok(stored) => self.stored = stored,
             Err(failure) => {
                 warn!(%failure, "a Destination's status can't be written; it is tried again");
-                self.not_before = now + RETRY_AFTER;
+                self.next_status_check = now + RETRY_AFTER;
             }
         }
     }
@@ -76,20 +79,20 @@ impl DestinationLoop {
         if let Some(owner) = self.context.status_owner(&self.uid)
             && write_delay(self.stored.status.as_ref(), &status, false).is_some()
         {
-            let writing = write(
+            let writing = write_status(
                 self.context.client.clone(),
                 self.stored.clone(),
                 owner,
                 status,
             );
             // If it fails, some Observations come again.
-            drop(tokio::time::timeout(LAST_WRITE, writing).await);
+            drop(tokio::time::timeout(FINAL_WRITE_TIMEOUT, writing).await);
         }
     }
 }
 
 /// Writes a Destination's status. If the object has changed meanwhile, returns its current version instead.
-async fn write(
+async fn write_status(
     client: Client,
     stored: Destination,
     owner: Owner,

@@ -54,7 +54,7 @@ pub(super) const POLL_EVERY: Duration = Duration::from_millis(200);
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Number of successive failures from which a Destination's status reports them. Fewer mostly end by themselves.
-const REPORT_FROM: u32 = 3;
+const REPORT_FAILURES_FROM: u32 = 3;
 
 type SendResult = (LogId, u64, Result<Answer, NotSent>);
 
@@ -70,19 +70,19 @@ pub(super) struct DestinationLoop {
     pub(super) state: SendingState,
     pub(super) informer: Informer,
     outbox: Outbox<SentUpTo>,
-    share: QueueShare,
-    choice: GatewayChoice,
+    queue_share: QueueShare,
+    gateway_choice: GatewayChoice,
     /// Creation time of the newest Observation up to which all were read. While a list of Observations is read, the
     /// next field has the time from before that list.
-    newest: Millis,
-    before_list: Option<Millis>,
+    newest_read: Millis,
+    newest_before_list: Option<Millis>,
     /// When to ask a gateway again whether it can send to the Destination, and how often in a row it couldn't.
     check: (Option<Instant>, u32),
     sending: Option<BoxFuture<'static, SendResult>>,
     pub(super) writing: Option<BoxFuture<'static, Result<Destination, Failure>>>,
     /// When the Destination's status was last written. It is next checked for changes at the time `not_before`.
-    pub(super) written: Instant,
-    pub(super) not_before: Instant,
+    pub(super) written_at: Instant,
+    pub(super) next_status_check: Instant,
 }
 
 /// Sends the Observations of one Destination until `stop` is cancelled.
@@ -105,7 +105,7 @@ pub(super) async fn run(
         }
     };
     let mut run = DestinationLoop::new(context, common, uid, name, stored);
-    stop.run_until_cancelled(run.follow()).await;
+    stop.run_until_cancelled(run.run_forever()).await;
     Box::pin(run.write_final_status()).await;
 }
 
@@ -118,7 +118,7 @@ fn new_informer(
     state: &SendingState,
     spec: &DestinationSpec,
 ) -> Informer {
-    let less = [
+    let severities = [
         (Severity::High, "high"),
         (Severity::Medium, "medium"),
         (Severity::Low, "low"),
@@ -126,27 +126,27 @@ fn new_informer(
     ];
     let pager = spec.pager_duty.as_ref();
     let takes_all = pager.is_some_and(|pager| pager.resolve_if.is_some());
-    let less = less
+    let severities = severities
         .iter()
-        .filter(|(one, _)| !takes_all && *one > spec.min_severity);
-    let fields: Vec<String> = less
-        .map(|(_, word)| format!("spec.severity!={word}"))
+        .filter(|(severity, _)| !takes_all && *severity > spec.min_severity);
+    let fields: Vec<String> = severities
+        .map(|(_, label)| format!("spec.severity!={label}"))
         .collect();
     let namespace_only = (!spec.all_namespaces).then(|| namespace.to_owned());
-    let which = observations::selector(namespace_only, fields.join(","));
+    let selector = observations::selector(namespace_only, fields.join(","));
     let (objects, scope) = if spec.all_namespaces {
         let users = accounts::users(context.core_account(), ACCOUNT, namespace);
         (
-            Objects::new(context.client.clone(), which, users),
+            Objects::new(context.client.clone(), selector, users),
             Scope::Everywhere,
         )
     } else {
         (
-            Objects::own(context.client.clone(), which),
+            Objects::own(context.client.clone(), selector),
             Scope::Namespace,
         )
     };
-    let feed = observations::feed(scope, state.reached.progress.clone());
+    let feed = observations::feed(scope, state.sent_up_to.progress.clone());
     Informer::new(feed, objects).sharing(watches)
 }
 
@@ -186,15 +186,15 @@ impl DestinationLoop {
                 &stored.spec,
             ),
             outbox: Outbox::new(Batching::for_spec(&stored.spec)),
-            share: QueueShare::new(Arc::clone(&common.queued)),
-            choice: GatewayChoice::new(uid.clone(), state.log),
-            newest: state.reached.newest,
-            before_list: None,
+            queue_share: QueueShare::new(Arc::clone(&common.queued_bytes)),
+            gateway_choice: GatewayChoice::new(uid.clone(), state.log),
+            newest_read: state.sent_up_to.newest,
+            newest_before_list: None,
             check: (Some(now), 0),
             sending: None,
             writing: None,
-            written: now,
-            not_before: now,
+            written_at: now,
+            next_status_check: now,
             context,
             common,
             uid,
@@ -205,33 +205,33 @@ impl DestinationLoop {
         }
     }
 
-    async fn follow(&mut self) {
+    async fn run_forever(&mut self) {
         let clock = Arc::clone(&self.context.clock);
         loop {
             let now = self.context.now();
-            let is_open = self.rules.is_some();
-            let free = self.share.update(self.outbox.bytes());
-            let room = is_open && self.outbox.has_room(free);
-            let sends = if is_open {
+            let is_enabled = self.rules.is_some();
+            let free_bytes = self.queue_share.update(self.outbox.bytes());
+            let has_room = is_enabled && self.outbox.has_room(free_bytes);
+            let send_at = if is_enabled {
                 self.send_if_due(now.instant)
             } else {
                 None
             };
-            if room {
+            if has_room {
                 self.informer.ask(now.instant);
             }
             let wakeups = [
-                sends,
+                send_at,
                 self.write_status_if_due(now),
-                self.informer.feed.next_wakeup().filter(|_| room),
+                self.informer.feed.next_wakeup().filter(|_| has_room),
                 // The queues of other Destinations may get shorter.
-                (is_open && !room).then(|| now.instant + POLL_EVERY),
+                (is_enabled && !has_room).then(|| now.instant + POLL_EVERY),
                 self.outbox.next_wakeup(now.instant),
             ];
             let wakeups = wakeups.into_iter().flatten().min();
             tokio::select! {
-                event = self.informer.next(room) => self.on_informer_event(event),
-                sent = optional(&mut self.sending) => self.on_answer(sent),
+                event = self.informer.next(has_room) => self.on_informer_event(event),
+                result = optional(&mut self.sending) => self.on_answer(result),
                 written = optional(&mut self.writing) => self.on_status_written(written),
                 () = sleep_until(&*clock, wakeups) => {}
             }
@@ -244,29 +244,30 @@ impl DestinationLoop {
         let now = self.context.now();
         let is_list = matches!(event, InformerEvent::Answer(objects::Answer::Listed(..)));
         if is_list {
-            self.before_list.get_or_insert(self.newest);
+            self.newest_before_list.get_or_insert(self.newest_read);
         }
         let event = observations::ignore_updates(event);
         self.informer.take(event, now, rand::random());
-        let first = match &self.informer.feed.progress().place {
+        let list_version = match &self.informer.feed.progress().place {
             Some(WatchPosition::Within(list)) => list.first,
             Some(WatchPosition::After(_)) | None => None,
         };
         if let Some(objects) = self.informer.feed.take_batch() {
             for object in objects {
                 // A late page may be newer than its list. What else is as new comes only after the list.
-                let is_ahead = first.is_some_and(|first| object.version > first);
+                let is_ahead =
+                    list_version.is_some_and(|list_version| object.version > list_version);
                 self.enqueue(object.body, is_list, is_ahead);
             }
             self.informer.feed.on_appended(now, 0);
         }
         let progress = self.informer.feed.progress().clone();
         if !matches!(progress.place, Some(WatchPosition::Within(_))) {
-            self.before_list = None;
+            self.newest_before_list = None;
         }
         self.outbox.mark_position(SentUpTo {
             progress,
-            newest: self.before_list.unwrap_or(self.newest),
+            newest: self.newest_before_list.unwrap_or(self.newest_read),
         });
         self.update_progress();
     }
@@ -281,14 +282,14 @@ impl DestinationLoop {
                 return;
             }
         };
-        let made = Millis(item.made());
-        let earliest = self.before_list.map_or(0, |newest| newest.0);
+        let created_at = Millis(item.made());
+        let earliest = self.newest_before_list.map_or(0, |newest| newest.0);
         let earliest = earliest - i64::try_from(VISIBLE_WITHIN.as_millis()).unwrap_or(i64::MAX);
-        if is_list && made.0 <= earliest {
+        if is_list && created_at.0 <= earliest {
             return;
         }
         if !is_ahead {
-            self.newest = self.newest.max(made);
+            self.newest_read = self.newest_read.max(created_at);
         }
         let Some(rules) = &self.rules else { return };
         let (choice, mistake) = rules.choose(&item);
@@ -307,8 +308,8 @@ impl DestinationLoop {
     }
 
     fn update_progress(&mut self) {
-        if let Some(reached) = self.outbox.take_progress() {
-            self.state.reached = reached;
+        if let Some(sent_up_to) = self.outbox.take_progress() {
+            self.state.sent_up_to = sent_up_to;
         }
     }
 
@@ -316,17 +317,17 @@ impl DestinationLoop {
 
     /// Asks a gateway to send the next message to the Destination, if one is due. Returns when to try again.
     fn send_if_due(&mut self, now: Instant) -> Option<Instant> {
-        let checks = self.check.0.filter(|_| !self.outbox.has_pending());
-        let is_due = self.outbox.is_due(now) || checks.is_some_and(|at| at <= now);
+        let probe_at = self.check.0.filter(|_| !self.outbox.has_pending());
+        let is_due = self.outbox.is_due(now) || probe_at.is_some_and(|at| at <= now);
         if self.sending.is_some() || !is_due {
-            return checks.filter(|at| *at > now);
+            return probe_at.filter(|at| *at > now);
         }
         let ownership = &self.context.ownership;
         let owner = ownership.owner(Bucket::of(&self.uid));
         let Some((holder, epoch)) = owner.filter(|_| ownership.may_write()) else {
             return Some(now + POLL_EVERY);
         };
-        let gateway = match self.choice.choose(&self.context, || true) {
+        let gateway = match self.gateway_choice.choose(&self.context, || true) {
             Ok(gateway) => gateway,
             Err(trouble) => {
                 self.report_no_gateway(trouble);
@@ -374,19 +375,19 @@ impl DestinationLoop {
 
     fn mark_behind(&mut self) {
         let now = self.context.now().wall;
-        self.state.behind.get_or_insert(now);
+        self.state.behind_since.get_or_insert(now);
     }
 
-    fn on_answer(&mut self, (log, count, sent): SendResult) {
+    fn on_answer(&mut self, (log, count, result): SendResult) {
         let now = self.context.now().instant;
-        let is_check = count == 0;
-        let (verdict, asked, condition) = match sent {
+        let is_probe = count == 0;
+        let (verdict, retry_after, condition) = match result {
             Ok(answer) => {
                 let verdict = verdict(answer.status);
-                let condition = Self::ready_after_answer(verdict, &answer, is_check);
-                let asked = postponed(answer.status, answer.retry_after);
-                self.state.to = Some(answer.host);
-                (verdict, asked, condition)
+                let condition = Self::ready_after_answer(verdict, &answer, is_probe);
+                let retry_after = postponed(answer.status, answer.retry_after);
+                self.state.host = Some(answer.host);
+                (verdict, retry_after, condition)
             }
             Err(NotSent::Held { reason, message }) => (
                 Verdict::Failed,
@@ -394,7 +395,7 @@ impl DestinationLoop {
                 ConditionState::new(false, &reason, message),
             ),
             Err(error) => {
-                let as_log = match &error {
+                let rejection = match &error {
                     NotSent::Unsupported => NotTaken::Unsupported,
                     NotSent::Closing => NotTaken::Closing,
                     other @ (NotSent::Held { .. }
@@ -402,28 +403,31 @@ impl DestinationLoop {
                     | NotSent::Unreachable(_)) => NotTaken::Unreachable(other.to_string()),
                 };
                 // What it says is about sources.
-                drop(self.choice.on_rejection(&self.context, log, &as_log));
+                drop(
+                    self.gateway_choice
+                        .on_rejection(&self.context, log, &rejection),
+                );
                 let condition = ConditionState::new(false, "GatewayUnavailable", error.to_string());
                 (Verdict::Failed, None, condition)
             }
         };
-        if is_check {
+        if is_probe {
             self.on_check(now, verdict);
         } else {
             self.state
                 .record_receiver_result(verdict, &condition.reason);
             let answer = &condition.message;
-            if let Some(refused) = self.outbox.on_answer(now, verdict, answer, asked) {
+            if let Some(refused) = self.outbox.on_answer(now, verdict, answer, retry_after) {
                 self.record_skipped(refused);
             }
             self.update_progress();
         }
-        if verdict == Verdict::Taken && is_check && self.state.receiver_failed() {
+        if verdict == Verdict::Taken && is_probe && self.state.receiver_failed() {
             return;
         }
         if verdict == Verdict::Taken {
             self.check.0 = None;
-            self.state.behind = None;
+            self.state.behind_since = None;
             self.state.sent += i64::try_from(count).unwrap_or_default();
             self.common.metrics.sent.inc_by(count);
         } else {
@@ -432,7 +436,7 @@ impl DestinationLoop {
         // Whether a receiver is away for a moment only shows later. Everything else needs somebody.
         let is_transient =
             ["Unreachable", "GatewayUnavailable", "ReceiverFails"].contains(&&*condition.reason);
-        if !is_transient || self.outbox.failures().max(self.check.1) >= REPORT_FROM {
+        if !is_transient || self.outbox.failures().max(self.check.1) >= REPORT_FAILURES_FROM {
             self.set_ready(condition);
         }
     }
@@ -479,13 +483,13 @@ impl DestinationLoop {
         };
     }
 
-    fn record_skipped(&mut self, refused: Rejection) {
-        let before = self.state.refused.as_ref().map_or(0, |it| it.count);
-        warn!(destination = %self.name.join("/"), observation = refused.title, answer = refused.answer, "a receiver refuses an Observation, which is skipped");
+    fn record_skipped(&mut self, rejection: Rejection) {
+        let count = self.state.refused.as_ref().map_or(0, |it| it.count);
+        warn!(destination = %self.name.join("/"), observation = rejection.title, answer = rejection.answer, "a receiver refuses an Observation, which is skipped");
         self.state.refused = Some(Refusals {
-            count: before + 1,
-            last: refused.title,
-            answer: refused.answer.chars().take(2 * ANSWER).collect(),
+            count: count + 1,
+            last: rejection.title,
+            answer: rejection.answer.chars().take(2 * ANSWER).collect(),
         });
     }
 }

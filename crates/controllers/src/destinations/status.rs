@@ -22,7 +22,7 @@ const SENT_EVERY: Duration = Duration::from_secs(5);
 
 /// Reasons in a Destination's condition `Ready` that mean that its receiver failed. They apply until the receiver
 /// accepts a message. It isn't enough that a gateway can send again.
-const FAILED: [&str; 3] = ["ReceiverFails", "ReceiverRefuses", "Unreachable"];
+const RECEIVER_FAILURES: [&str; 3] = ["ReceiverFails", "ReceiverRefuses", "Unreachable"];
 
 /// Returns whether a Destination follows the Observations of one namespace or of all, as a text for its status. A
 /// position within a list that was stored for one of these scopes is useless for the other.
@@ -45,13 +45,13 @@ pub(super) struct SentUpTo {
 /// State of sending to a Destination. The Destination's status keeps it for the core that owns the bucket next.
 #[derive(Clone, Debug)]
 pub(super) struct SendingState {
-    pub(super) to: Option<String>,
+    pub(super) host: Option<String>,
     pub(super) sent: i64,
     pub(super) refused: Option<Refusals>,
-    pub(super) reached: SentUpTo,
+    pub(super) sent_up_to: SentUpTo,
     /// Journal of the gateway that sends to the Destination. The bucket's next owner continues with that gateway.
     pub(super) log: Option<LogId>,
-    pub(super) behind: Option<Millis>,
+    pub(super) behind_since: Option<Millis>,
     pub(super) accepted: ConditionState,
     pub(super) ready: ConditionState,
     /// True if the last request to the Destination's receiver failed. The condition `Ready` doesn't always say so:
@@ -65,7 +65,7 @@ impl SendingState {
     pub(super) fn from_status(destination: &Destination) -> Self {
         let meta = &destination.metadata;
         let status = destination.status.clone().unwrap_or_default();
-        let made = created_at(meta);
+        let created = created_at(meta);
         let source = status.source.as_ref();
         let scope = source.map_or("", |source| &source.of);
         let mut progress = cursor::progress(source, scope);
@@ -77,7 +77,7 @@ impl SendingState {
         }
         if progress.place.is_none() {
             progress.place = observations::position_of(meta);
-            progress.time = Some(made);
+            progress.time = Some(created);
         }
         // The condition of the core before this one holds until a gateway says something else. The condition of
         // another spec doesn't.
@@ -88,19 +88,19 @@ impl SendingState {
             ready.map(|one| ConditionState::new(one.status == "True", &one.reason, &*one.message));
         let reason = ready.as_ref().map_or("", |ready| &ready.reason);
         Self {
-            receiver_fails: FAILED.contains(&reason),
-            behind: source
+            receiver_fails: RECEIVER_FAILURES.contains(&reason),
+            behind_since: source
                 .and_then(|source| source.behind_since.as_deref())
                 .and_then(parse_time),
-            reached: SentUpTo {
+            sent_up_to: SentUpTo {
                 progress,
                 newest: status
                     .newest
                     .as_deref()
                     .and_then(parse_time)
-                    .unwrap_or(made),
+                    .unwrap_or(created),
             },
-            to: status.to,
+            host: status.to,
             sent: status.sent,
             refused: status.refused,
             log: cursor::stored_log(source),
@@ -118,7 +118,7 @@ impl SendingState {
 
     /// Records whether the Destination's receiver failed, by the outcome of a request that sent Observations to it.
     pub(super) fn record_receiver_result(&mut self, verdict: Verdict, reason: &str) {
-        let fails = FAILED.contains(&reason);
+        let fails = RECEIVER_FAILURES.contains(&reason);
         // A gateway that can't send says nothing about the receiver.
         if fails || verdict == Verdict::Taken {
             self.receiver_fails = fails;
@@ -127,8 +127,8 @@ impl SendingState {
 
     /// Returns the status that the Destination should have.
     pub(super) fn status(&self, destination: &Destination, now: Millis) -> DestinationStatus {
-        let before = destination.status.as_ref();
-        let old = before.map_or(&[][..], |status| &status.conditions);
+        let stored = destination.status.as_ref();
+        let old = stored.map_or(&[][..], |status| &status.conditions);
         let generation = destination.metadata.generation;
         let conditions = [
             (ConditionType::Accepted, &self.accepted),
@@ -138,19 +138,19 @@ impl SendingState {
             conditions.map(|(kind, condition)| condition.to_condition(kind, old, generation, now));
         DestinationStatus {
             observed_generation: generation,
-            to: self.to.clone(),
+            to: self.host.clone(),
             sent: self.sent,
             refused: self.refused.clone(),
             source: Some(Followed {
                 log: self.log.map(|log| log.to_string()),
-                behind_since: self.behind.map(|at| time(at).to_string()),
+                behind_since: self.behind_since.map(|at| time(at).to_string()),
                 // What a source calls a gap is a list here, which leaves nothing out.
                 gaps: 0,
                 last_gap: None,
-                ..cursor::followed(&self.reached.progress, scope_name(destination))
+                ..cursor::followed(&self.sent_up_to.progress, scope_name(destination))
             }),
-            newest: Some(time(self.reached.newest).to_string()),
-            owner: before.and_then(|status| status.owner.clone()),
+            newest: Some(time(self.sent_up_to.newest).to_string()),
+            owner: stored.and_then(|status| status.owner.clone()),
             conditions: conditions.into(),
         }
     }
@@ -170,11 +170,11 @@ pub(super) fn write_delay(
         return None;
     }
     let behind = |status: &DestinationStatus| status.source.as_ref()?.behind_since.clone();
-    let is_news = before.conditions != after.conditions
+    let is_urgent = before.conditions != after.conditions
         || before.to != after.to
         || before.refused != after.refused
         || behind(before) != behind(after);
-    Some(match (is_news, before.sent == after.sent) {
+    Some(match (is_urgent, before.sent == after.sent) {
         (true, _) => Duration::ZERO,
         // A chat shows a message that comes twice, and nothing recognises it.
         (false, false) if is_chat => Duration::ZERO,
@@ -211,7 +211,7 @@ mod tests {
                 source: Some(source),
                 ..DestinationStatus::default()
             });
-            let reached = SendingState::from_status(&destination).reached;
+            let reached = SendingState::from_status(&destination).sent_up_to;
             assert_eq!(reached.progress.place, Some(WatchPosition::After(7)));
         }
     }

@@ -36,11 +36,11 @@ fn name_of(ingestor: &Ingestor) -> Name {
 impl IngestorIndex {
     /// Stores an Ingestor. Returns the previous one of the same name, if that has another UID.
     pub(super) fn put(&mut self, uid: IngestorUid, ingestor: Arc<Ingestor>) -> Option<IngestorUid> {
-        if let Some(before) = self.by_uid.get_mut(&uid)
-            && path_of(before) == path_of(&ingestor)
+        if let Some(stored) = self.by_uid.get_mut(&uid)
+            && path_of(stored) == path_of(&ingestor)
         {
             // Nearly every change: no index depends on anything else that can change.
-            *before = ingestor;
+            *stored = ingestor;
             self.changes.note(&uid);
             return None;
         }
@@ -151,20 +151,20 @@ mod tests {
     #[test]
     fn indexes_match_a_linear_search() {
         let mut random = StdRng::seed_from_u64(11);
-        let (mut known, mut cursor) = (IngestorIndex::default(), Cursor::default());
+        let (mut index, mut cursor) = (IngestorIndex::default(), Cursor::default());
         let mut followed: BTreeMap<IngestorUid, (Arc<Ingestor>, Option<Owner>)> = BTreeMap::new();
         let mut next = 0;
         for step in 0..4_000 {
             let old = random.random_range(0..40);
             match random.random_range(0..4) {
                 0 => {
-                    let uids: Vec<_> = known.by_uid.keys().cloned().collect();
+                    let uids: Vec<_> = index.by_uid.keys().cloned().collect();
                     if let Some(uid) = uids.get(old) {
-                        known.remove(uid);
+                        index.remove(uid);
                     }
                 }
                 1 => {
-                    let found = known
+                    let found = index
                         .by_uid
                         .iter()
                         .nth(old)
@@ -173,7 +173,7 @@ mod tests {
                         let mut changed = (**before).clone();
                         let webhook = changed.spec.source.webhook.as_mut().unwrap();
                         webhook.path = Some(format!("n{}", random.random_range(0..12)));
-                        assert_eq!(known.put(uid, Arc::new(changed)), None);
+                        assert_eq!(index.put(uid, Arc::new(changed)), None);
                     }
                 }
                 _ => {
@@ -183,38 +183,38 @@ mod tests {
                         .then(|| random.random_range(0..12));
                     let new = ingestor(next, random.random_range(0..30), path);
                     let same = |it: &Arc<Ingestor>| name_of(it) == name_of(&new);
-                    let same = known.by_uid.iter().find(|(_, it)| same(it));
+                    let same = index.by_uid.iter().find(|(_, it)| same(it));
                     let same = same.map(|(uid, _)| uid.clone());
                     let uid = IngestorUid(next.to_string().into());
-                    assert_eq!(known.put(uid, new), same);
+                    assert_eq!(index.put(uid, new), same);
                 }
             }
-            let all = owners(known.by_uid.values().map(|it| &**it));
+            let all = owners(index.by_uid.values().map(|it| &**it));
             let mut by_bucket: BTreeMap<Bucket, usize> = BTreeMap::new();
-            for (uid, it) in &known.by_uid {
-                assert_eq!(known.conflict(it), all.conflict(it));
-                assert_eq!(known.by_name.get(&name_of(it)), Some(uid));
+            for (uid, it) in &index.by_uid {
+                assert_eq!(index.conflict(it), all.conflict(it));
+                assert_eq!(index.by_name.get(&name_of(it)), Some(uid));
                 *by_bucket.entry(Bucket::of(uid)).or_default() += 1;
             }
-            assert_eq!(known.by_name.len(), known.by_uid.len());
-            assert!(known.by_bucket().eq(by_bucket));
+            assert_eq!(index.by_name.len(), index.by_uid.len());
+            assert!(index.by_bucket().eq(by_bucket));
             if step % 7 == 0 {
-                let (now, since) = known.since(cursor);
+                let (now, since) = index.since(cursor);
                 cursor = now;
                 let changed = match since {
-                    Since::All => known.by_uid.keys().cloned().collect(),
+                    Since::All => index.by_uid.keys().cloned().collect(),
                     Since::These(uids) => uids,
                 };
                 for uid in changed {
-                    match known.get(&uid) {
+                    match index.get(&uid) {
                         Some(it) => {
-                            let now = (Arc::clone(it), known.conflict(it).cloned());
+                            let now = (Arc::clone(it), index.conflict(it).cloned());
                             followed.insert(uid, now);
                         }
                         None => drop(followed.remove(&uid)),
                     }
                 }
-                let now = known.by_uid.iter();
+                let now = index.by_uid.iter();
                 let now =
                     now.map(|(uid, it)| (uid.clone(), (Arc::clone(it), all.conflict(it).cloned())));
                 assert_eq!(followed, now.collect());

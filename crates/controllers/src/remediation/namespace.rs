@@ -27,19 +27,19 @@ use resources::{
 const BLOCKED_RETRY: Duration = Duration::from_secs(10);
 
 /// Longest time until all remediations of a namespace are checked again for steps that are due.
-const IDLE: Duration = Duration::from_mins(10);
+const IDLE_RESYNC: Duration = Duration::from_mins(10);
 
 /// Maximum number of steps, such as changing its target, that a remediation makes before the next has its turn.
-const STEPS: usize = 8;
+const MAX_STEPS_PER_TURN: usize = 8;
 
 pub(super) struct NamespaceRemediations {
     pub(super) context: Arc<Context>,
     pub(super) namespace: String,
     /// UID of the Namespace. Its type is that of Ingestors' UIDs, since it determines the bucket in the same way.
-    uid: IngestorUid,
+    namespace_uid: IngestorUid,
     pub(super) remediator: Remediator,
     /// Remediations of the namespace as they were last read or written, by name.
-    pub(super) all: BTreeMap<String, ZenAgentRemediation>,
+    pub(super) remediations: BTreeMap<String, ZenAgentRemediation>,
     /// Remediations that can't go on yet, by name, each with its `resourceVersion` and a time. They are tried again
     /// at this time, or as soon as the remediation has another `resourceVersion`.
     blocked: BTreeMap<String, (Option<String>, Millis)>,
@@ -50,19 +50,23 @@ pub(super) enum StepOutcome {
     Stored(Box<ZenAgentRemediation>),
     Removed,
     /// Nothing can be done for the remediation before this time has passed.
-    Again(Duration),
+    RetryAfter(Duration),
     /// The result of a write isn't known: all remediations are read again after this time.
-    Unknown(Duration),
+    RelistAfter(Duration),
 }
 
 impl NamespaceRemediations {
-    pub(super) fn new(context: Arc<Context>, namespace: String, uid: IngestorUid) -> Self {
+    pub(super) fn new(
+        context: Arc<Context>,
+        namespace: String,
+        namespace_uid: IngestorUid,
+    ) -> Self {
         Self {
             remediator: remediator(&context, namespace.clone()),
             context,
             namespace,
-            uid,
-            all: BTreeMap::new(),
+            namespace_uid,
+            remediations: BTreeMap::new(),
             blocked: BTreeMap::new(),
         }
     }
@@ -72,7 +76,7 @@ impl NamespaceRemediations {
     pub(super) async fn run(mut self, wake: Arc<Notify>) {
         loop {
             let wait = match call::list(&self.context.client, &self.namespace).await {
-                Ok(all) => self.advance_all(all).await,
+                Ok(remediations) => self.advance_all(remediations).await,
                 Err(failure) => {
                     debug!(%failure, "remediations can't be read; it is tried again");
                     StepError::retry_delay(&failure)
@@ -86,18 +90,24 @@ impl NamespaceRemediations {
     }
 
     /// Takes every remediation of the namespace as far as it can go. Returns for how long nothing more will be due.
-    async fn advance_all(&mut self, all: Vec<ZenAgentRemediation>) -> Duration {
-        let named = all.into_iter();
-        let named = named.map(|one| (one.metadata.name.clone().unwrap_or_default(), one));
-        self.all = named.collect();
-        let names: Vec<String> = self.all.keys().cloned().collect();
-        self.blocked.retain(|name, _| self.all.contains_key(name));
-        let mut wait = IDLE;
+    async fn advance_all(&mut self, remediations: Vec<ZenAgentRemediation>) -> Duration {
+        let named = remediations.into_iter();
+        let named = named.map(|remediation| {
+            (
+                remediation.metadata.name.clone().unwrap_or_default(),
+                remediation,
+            )
+        });
+        self.remediations = named.collect();
+        let names: Vec<String> = self.remediations.keys().cloned().collect();
+        self.blocked
+            .retain(|name, _| self.remediations.contains_key(name));
+        let mut wait = IDLE_RESYNC;
         for name in names {
             match self.advance(&name).await {
                 Ok(next) => wait = wait.min(next),
                 // The limits are counted from what is stored.
-                Err(again) => return again,
+                Err(relist_after) => return relist_after,
             }
         }
         wait
@@ -106,46 +116,46 @@ impl NamespaceRemediations {
     /// Carries out all steps of one remediation that are possible now. Returns the time until its next step. `Err`:
     /// it isn't known whether a step was done, so all remediations must be read again after this time.
     async fn advance(&mut self, name: &str) -> Result<Duration, Duration> {
-        for _ in 0..STEPS {
-            let Some(one) = self.all.get(name) else {
+        for _ in 0..MAX_STEPS_PER_TURN {
+            let Some(remediation) = self.remediations.get(name) else {
                 break;
             };
             let now = self.now();
-            let version = one.metadata.resource_version.clone();
-            if let Some((of, until)) = self.blocked.get(name)
-                && *of == version
+            let version = remediation.metadata.resource_version.clone();
+            if let Some((blocked_version, until)) = self.blocked.get(name)
+                && *blocked_version == version
                 && *until > now
             {
                 return Ok(until.since(now));
             }
-            let step = next(one, now);
+            let step = next(remediation, now);
             if let Step::Wait(until) = step {
                 return Ok(until.since(now));
             }
-            let done = match self.step(one, step).await {
-                Ok(done) => done,
-                Err(error) => self.handle_step_error(one, error).await,
+            let outcome = match self.run_step(remediation, step).await {
+                Ok(outcome) => outcome,
+                Err(error) => self.handle_step_error(remediation, error).await,
             };
-            match done {
+            match outcome {
                 StepOutcome::Stored(stored) => {
-                    self.all.insert(name.to_owned(), *stored);
+                    self.remediations.insert(name.to_owned(), *stored);
                 }
                 StepOutcome::Removed => {
-                    self.all.remove(name);
+                    self.remediations.remove(name);
                 }
-                StepOutcome::Again(wait) => {
+                StepOutcome::RetryAfter(wait) => {
                     let until = self.now().plus(wait);
                     self.blocked.insert(name.to_owned(), (version, until));
                     return Ok(wait);
                 }
-                StepOutcome::Unknown(wait) => return Err(wait),
+                StepOutcome::RelistAfter(wait) => return Err(wait),
             }
         }
         // The remediation's remaining steps come after those of the others.
-        Ok(if self.all.contains_key(name) {
+        Ok(if self.remediations.contains_key(name) {
             Duration::ZERO
         } else {
-            IDLE
+            IDLE_RESYNC
         })
     }
 
@@ -153,59 +163,68 @@ impl NamespaceRemediations {
         self.context.clock.now()
     }
 
-    async fn step(&self, one: &ZenAgentRemediation, step: Step) -> Result<StepOutcome, StepError> {
+    async fn run_step(
+        &self,
+        remediation: &ZenAgentRemediation,
+        step: Step,
+    ) -> Result<StepOutcome, StepError> {
         if self.owner().is_none() {
-            return Ok(StepOutcome::Again(BLOCKED_RETRY));
+            return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
         }
         match step {
             Step::Propose => {
-                let plan = self.plan(one).await?;
-                self.propose(one, &plan, ("ApprovalRequired", "")).await
+                let plan = self.plan_change(remediation).await?;
+                self.propose(remediation, &plan, ("ApprovalRequired", ""))
+                    .await
             }
             Step::Begin => {
-                let approval = one.spec.approval.as_ref();
+                let approval = remediation.spec.approval.as_ref();
                 let plan = approval.map(|it| &*it.plan).unwrap_or_default();
-                self.begin(one, plan, approval.map(|it| &*it.by)).await
+                self.begin(remediation, plan, approval.map(|it| &*it.by))
+                    .await
             }
-            Step::AskRule => self.consult_rule(one).await,
-            Step::Change => self.change(one).await,
-            Step::Verify => self.verify(one).await,
-            Step::Undo => match self.undo(one).await {
+            Step::AskRule => self.consult_rule(remediation).await,
+            Step::Change => self.apply_change(remediation).await,
+            Step::Verify => self.verify(remediation).await,
+            Step::Undo => match self.undo(remediation).await {
                 // An undo that fails leaves the change in place.
-                Err(StepError::Never(refusal)) => self.record_failed_undo(one, refusal).await,
-                done => done,
+                Err(StepError::Permanent(refusal)) => {
+                    self.record_failed_undo(remediation, refusal).await
+                }
+                outcome => outcome,
             },
             Step::End(phase) => {
-                let condition = ConditionState::new(true, phase.as_str(), why_ended(one, phase));
-                self.end(one, phase, condition).await
+                let condition =
+                    ConditionState::new(true, phase.as_str(), why_ended(remediation, phase));
+                self.end(remediation, phase, condition).await
             }
-            Step::Remove => self.remove(one).await,
-            Step::Wait(_) => Ok(StepOutcome::Again(IDLE)),
+            Step::Remove => self.remove(remediation).await,
+            Step::Wait(_) => Ok(StepOutcome::RetryAfter(IDLE_RESYNC)),
         }
     }
 
     /// Leaves a remediation in its phase after an undo has failed, and writes the reason into its status.
     pub(super) async fn record_failed_undo(
         &self,
-        one: &ZenAgentRemediation,
+        remediation: &ZenAgentRemediation,
         refusal: Refusal,
     ) -> Result<StepOutcome, StepError> {
         let condition = ConditionState::new(false, refusal.reason, refusal.message);
-        self.write_status(one, condition, |status| {
-            status.observed_generation = one.metadata.generation;
+        self.write_status(remediation, condition, |status| {
+            status.observed_generation = remediation.metadata.generation;
         })
         .await
     }
 
     pub(super) async fn end(
         &self,
-        one: &ZenAgentRemediation,
+        remediation: &ZenAgentRemediation,
         phase: Phase,
         condition: ConditionState,
     ) -> Result<StepOutcome, StepError> {
         let now = self.now_as_text();
-        self.write_status(one, condition, |status| {
-            status.observed_generation = one.metadata.generation;
+        self.write_status(remediation, condition, |status| {
+            status.observed_generation = remediation.metadata.generation;
             status.phase = Some(phase);
             status.ended_at = Some(now);
         })
@@ -214,60 +233,68 @@ impl NamespaceRemediations {
 
     /// Handles a remediation's step that couldn't be made: writes the reason into the status, or waits for another
     /// try.
-    async fn handle_step_error(&self, one: &ZenAgentRemediation, error: StepError) -> StepOutcome {
+    async fn handle_step_error(
+        &self,
+        remediation: &ZenAgentRemediation,
+        error: StepError,
+    ) -> StepOutcome {
         let stored = match error {
-            StepError::Never(refusal) => {
-                let target = &one.spec.target;
+            StepError::Permanent(refusal) => {
+                let target = &remediation.spec.target;
                 let title = format!("{}/{}", target.kind, target.name);
                 let now = self.now_as_text();
                 let condition = ConditionState::new(false, refusal.reason, refusal.message);
-                self.write_status(one, condition, |status| {
-                    status.observed_generation = one.metadata.generation;
+                self.write_status(remediation, condition, |status| {
+                    status.observed_generation = remediation.metadata.generation;
                     status.phase = Some(Phase::Failed);
                     status.target = Some(title);
                     status.ended_at = Some(now);
                 })
                 .await
             }
-            StepError::Needs(refusal) => {
-                let reason = reason_to_wait(one, refusal.reason);
+            StepError::Blocked(refusal) => {
+                let reason = reason_to_wait(remediation, refusal.reason);
                 let condition = ConditionState::new(false, reason, refusal.message);
-                let stored = self.write_status(one, condition, |_| {}).await;
-                stored.map(|_| StepOutcome::Again(BLOCKED_RETRY))
+                let stored = self.write_status(remediation, condition, |_| {}).await;
+                stored.map(|_| StepOutcome::RetryAfter(BLOCKED_RETRY))
             }
             // The API server answers, but something behind it fails, such as a webhook.
-            StepError::Later(failure) if failure.cause.code().is_some_and(|code| code >= 500) => {
-                let reason = reason_to_wait(one, "Unavailable");
+            StepError::Transient(failure)
+                if failure.cause.code().is_some_and(|code| code >= 500) =>
+            {
+                let reason = reason_to_wait(remediation, "Unavailable");
                 let condition = ConditionState::new(false, reason, failure.to_string());
-                let stored = self.write_status(one, condition, |_| {}).await;
-                stored.map(|_| StepOutcome::Again(StepError::retry_delay(&failure)))
+                let stored = self.write_status(remediation, condition, |_| {}).await;
+                stored.map(|_| StepOutcome::RetryAfter(StepError::retry_delay(&failure)))
             }
-            error @ (StepError::Later(_) | StepError::Unwritten(_)) => Err(error),
+            error @ (StepError::Transient(_) | StepError::StatusWrite(_)) => Err(error),
         };
         match stored {
-            Ok(done) => done,
-            Err(StepError::Later(failure)) => {
+            Ok(outcome) => outcome,
+            Err(StepError::Transient(failure)) => {
                 if failure.cause.code() != Some(409) {
-                    warn!(remediation = %self.title(one), %failure, "a remediation waits; it is tried again");
+                    warn!(remediation = %self.full_name(remediation), %failure, "a remediation waits; it is tried again");
                 }
-                StepOutcome::Again(StepError::retry_delay(&failure))
+                StepOutcome::RetryAfter(StepError::retry_delay(&failure))
             }
-            Err(StepError::Unwritten(failure)) => {
+            Err(StepError::StatusWrite(failure)) => {
                 let wait = StepError::retry_delay(&failure);
                 match failure.cause.code() {
-                    None | Some(409 | 500..) => StepOutcome::Unknown(wait),
+                    None | Some(409 | 500..) => StepOutcome::RelistAfter(wait),
                     Some(_) => {
-                        warn!(remediation = %self.title(one), %failure, "a status can't be written; it is tried again");
-                        StepOutcome::Again(wait)
+                        warn!(remediation = %self.full_name(remediation), %failure, "a status can't be written; it is tried again");
+                        StepOutcome::RetryAfter(wait)
                     }
                 }
             }
-            Err(StepError::Never(_) | StepError::Needs(_)) => StepOutcome::Again(BLOCKED_RETRY),
+            Err(StepError::Permanent(_) | StepError::Blocked(_)) => {
+                StepOutcome::RetryAfter(BLOCKED_RETRY)
+            }
         }
     }
 
-    async fn remove(&self, one: &ZenAgentRemediation) -> Result<StepOutcome, StepError> {
-        let target = Target::of(&one.metadata);
+    async fn remove(&self, remediation: &ZenAgentRemediation) -> Result<StepOutcome, StepError> {
+        let target = Target::of(&remediation.metadata);
         let options = serde_json::json!({
             "apiVersion": "v1", "kind": "DeleteOptions",
             "preconditions": { "uid": target.uid, "resourceVersion": target.resource_version },
@@ -275,12 +302,12 @@ impl NamespaceRemediations {
         let path = <ZenAgentRemediation as kube::Resource>::url_path(&(), Some(&self.namespace));
         let call = Call::new(
             Verb::Delete,
-            format!("remediation {}", self.title(one)),
+            format!("remediation {}", self.full_name(remediation)),
             format!("{path}/{}", target.name),
         )
         .with(options.to_string());
         match call::send(&self.context.client, call).await {
-            Err(failure) if failure.cause.code() != Some(404) => Err(StepError::Later(failure)),
+            Err(failure) if failure.cause.code() != Some(404) => Err(StepError::Transient(failure)),
             Ok(_) | Err(_) => Ok(StepOutcome::Removed),
         }
     }
@@ -289,15 +316,15 @@ impl NamespaceRemediations {
     /// a difference.
     pub(super) async fn write_status(
         &self,
-        one: &ZenAgentRemediation,
+        remediation: &ZenAgentRemediation,
         ready: ConditionState,
         change: impl FnOnce(&mut RemediationStatus) + Send,
     ) -> Result<StepOutcome, StepError> {
         let Some(owner) = self.owner() else {
-            return Ok(StepOutcome::Again(BLOCKED_RETRY));
+            return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
         };
-        let mut status = one.status.clone().unwrap_or_default();
-        let generation = one.metadata.generation;
+        let mut status = remediation.status.clone().unwrap_or_default();
+        let generation = remediation.metadata.generation;
         let ready = ready.to_condition(
             ConditionType::Ready,
             &status.conditions,
@@ -306,21 +333,21 @@ impl NamespaceRemediations {
         );
         status.conditions = vec![ready];
         change(&mut status);
-        if one.status.as_ref() == Some(&status) {
-            return Ok(StepOutcome::Again(BLOCKED_RETRY));
+        if remediation.status.as_ref() == Some(&status) {
+            return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
         }
         // If this core ends before the status is written, the next one finds the Observation.
-        self.notify(one, &status).await?;
-        let target = Target::of(&one.metadata);
-        let statuses = (one.status.as_ref(), &status);
+        self.notify(remediation, &status).await?;
+        let target = Target::of(&remediation.metadata);
+        let statuses = (remediation.status.as_ref(), &status);
         let stored = replace(&self.context.client, &target, &owner, statuses).await;
         stored
             .map(|stored| StepOutcome::Stored(Box::new(stored)))
-            .map_err(StepError::Unwritten)
+            .map_err(StepError::StatusWrite)
     }
 
     fn owner(&self) -> Option<api::Owner> {
-        self.context.status_owner(&self.uid)
+        self.context.status_owner(&self.namespace_uid)
     }
 
     /// Returns the current time in the format of statuses.
@@ -328,8 +355,8 @@ impl NamespaceRemediations {
         time(self.now()).to_string()
     }
 
-    pub(super) fn title(&self, one: &ZenAgentRemediation) -> String {
-        let name = one.metadata.name.as_deref().unwrap_or_default();
+    pub(super) fn full_name(&self, remediation: &ZenAgentRemediation) -> String {
+        let name = remediation.metadata.name.as_deref().unwrap_or_default();
         format!("{}/{name}", self.namespace)
     }
 }

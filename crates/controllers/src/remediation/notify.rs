@@ -19,7 +19,7 @@ const fn event_type_and_severity(phase: Phase) -> Option<(&'static str, &'static
     }
 }
 
-fn reason(status: &RemediationStatus) -> &str {
+fn ready_reason(status: &RemediationStatus) -> &str {
     status.conditions.first().map_or("", |ready| &ready.reason)
 }
 
@@ -27,19 +27,20 @@ impl NamespaceRemediations {
     /// Creates an Observation about a remediation if its new status has something that people should know.
     pub(super) async fn notify(
         &self,
-        one: &ZenAgentRemediation,
+        remediation: &ZenAgentRemediation,
         new: &RemediationStatus,
     ) -> Result<(), StepError> {
-        let old = one.status.clone().unwrap_or_default();
+        let old = remediation.status.clone().unwrap_or_default();
         let is_news = new.phase != old.phase
             || new.phase == Some(Phase::Proposed)
-                && (new.plan != old.plan || reason(&old) == BY_RULE);
+                && (new.plan != old.plan || ready_reason(&old) == BY_RULE);
         let event = new.phase.and_then(event_type_and_severity);
-        let Some((event, severity)) = event.filter(|_| is_news && reason(new) != BY_RULE) else {
+        let Some((event, severity)) = event.filter(|_| is_news && ready_reason(new) != BY_RULE)
+        else {
             return Ok(());
         };
         let id = format!("{event}/{}", new.plan.as_deref().unwrap_or_default());
-        let target = &one.spec.target;
+        let target = &remediation.spec.target;
         let spec = json!({
             "source": "zen-fabric", "category": "operations", "severity": severity, "eventType": event,
             "detectedAt": time(self.context.clock.now()).to_string(),
@@ -52,7 +53,8 @@ impl NamespaceRemediations {
             },
             "ttlSecondsAfterCreation": notification::TTL_SECONDS,
         });
-        let created = notification::create(&self.context.client, &one.metadata, &id, &spec).await;
-        created.map_err(StepError::Later)
+        let created =
+            notification::create(&self.context.client, &remediation.metadata, &id, &spec).await;
+        created.map_err(StepError::Transient)
     }
 }

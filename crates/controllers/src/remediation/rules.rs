@@ -50,34 +50,38 @@ const MAX_AGE: Duration = Duration::from_hours(24);
 
 /// Value of the field `status.source.of` of every `RemediationRule`. In an Ingestor, this field says for which
 /// settings the status's reading position is valid; that of a rule is valid for all settings.
-const OF: &str = "rule";
+const CURSOR_DIGEST: &str = "rule";
 
 struct RuleLoop {
     context: Arc<Context>,
     /// UID of the rule's namespace, in the type of Ingestors' UIDs: it determines the bucket in the same way.
-    uid: IngestorUid,
+    namespace_uid: IngestorUid,
     /// The rule as it was last read or written.
     stored: RemediationRule,
     /// Compiled expressions of the rule, or the reason why they don't compile.
-    rule: Result<Rule, String>,
+    compiled: Result<Rule, String>,
     status: RemediationRuleStatus,
     informer: Informer,
     /// True if objects of the target's kind have no namespace; `None` until the API server has said it.
     is_cluster_wide: Option<bool>,
     /// Number of unfinished Jobs of the rule; `None`: they have to be counted.
-    unfinished: Option<usize>,
+    unfinished_jobs: Option<usize>,
     /// Reason why the next Job waits; `None` if it can start.
-    waits: Option<ConditionState>,
+    job_blocker: Option<ConditionState>,
     /// Counts of the status before the Observations that are being looked at. Another core would count these again.
-    before: Option<RemediationRuleStatus>,
+    status_before_batch: Option<RemediationRuleStatus>,
     /// Last reason why the rule couldn't be applied to an Observation.
-    failure: Option<String>,
-    written: Instant,
+    last_failure: Option<String>,
+    written_at: Instant,
 }
 
 /// Runs the loop of a `RemediationRule`, which creates remediations, until it is dropped.
 #[expect(clippy::infinite_loop, reason = "its caller drops it")]
-pub(super) async fn run(context: Arc<Context>, uid: IngestorUid, cached: RemediationRule) {
+pub(super) async fn run(
+    context: Arc<Context>,
+    namespace_uid: IngestorUid,
+    cached: RemediationRule,
+) {
     let target = Target::of(&cached.metadata);
     // The watch may not show yet what the core before this one has written.
     let stored: RemediationRule = loop {
@@ -86,37 +90,38 @@ pub(super) async fn run(context: Arc<Context>, uid: IngestorUid, cached: Remedia
             Err(failure) => tokio::time::sleep(StepError::retry_delay(&failure)).await,
         }
     };
-    let rule = Rule::new(&stored.spec).map_err(|(field, error)| format!("spec.{field}: {error}"));
+    let compiled =
+        Rule::new(&stored.spec).map_err(|(field, error)| format!("spec.{field}: {error}"));
     let now = context.clock.instant();
-    let mut run = RuleLoop {
+    let mut rule_loop = RuleLoop {
         informer: new_informer(&context, &stored),
         status: stored.status.clone().unwrap_or_default(),
         context,
-        uid,
-        rule,
+        namespace_uid,
+        compiled,
         is_cluster_wide: None,
-        unfinished: None,
-        waits: None,
-        before: None,
-        failure: None,
-        written: now,
+        unfinished_jobs: None,
+        job_blocker: None,
+        status_before_batch: None,
+        last_failure: None,
+        written_at: now,
         stored,
     };
     loop {
-        run.write_status_if_due().await;
-        let now = run.context.now();
-        if run.rule.is_ok() {
-            run.informer.ask(now.instant);
+        rule_loop.write_status_if_due().await;
+        let now = rule_loop.context.now();
+        if rule_loop.compiled.is_ok() {
+            rule_loop.informer.ask(now.instant);
         }
-        let wakes = run
+        let until_wakeup = rule_loop
             .informer
             .feed
             .next_wakeup()
             .map(|at| at.saturating_duration_since(now.instant));
-        let wait = wakes.unwrap_or(POLL_EVERY).min(POLL_EVERY);
-        let event = tokio::time::timeout(wait, run.informer.next(true)).await;
+        let wait = until_wakeup.unwrap_or(POLL_EVERY).min(POLL_EVERY);
+        let event = tokio::time::timeout(wait, rule_loop.informer.next(true)).await;
         if let Ok(event) = event {
-            run.on_informer_event(event).await;
+            rule_loop.on_informer_event(event).await;
         }
     }
 }
@@ -126,17 +131,17 @@ pub(super) async fn run(context: Arc<Context>, uid: IngestorUid, cached: Remedia
 fn new_informer(context: &Context, rule: &RemediationRule) -> Informer {
     let event_type = rule.spec.matches.event_type.as_ref();
     let fields = event_type.map_or_else(String::new, |it| format!("spec.eventType={it}"));
-    let which = observations::selector(rule.metadata.namespace.clone(), fields);
+    let selector = observations::selector(rule.metadata.namespace.clone(), fields);
     let source = rule
         .status
         .as_ref()
         .and_then(|status| status.source.as_ref());
-    let mut progress = cursor::progress(source, OF);
+    let mut progress = cursor::progress(source, CURSOR_DIGEST);
     if progress.place.is_none() {
         progress.place = observations::position_of(&rule.metadata);
     }
     let feed = observations::feed(Scope::Namespace, progress);
-    Informer::new(feed, Objects::own(context.client.clone(), which))
+    Informer::new(feed, Objects::own(context.client.clone(), selector))
 }
 
 impl RuleLoop {
@@ -145,9 +150,9 @@ impl RuleLoop {
         let jitter = rand::random();
         self.informer.take(event, self.context.now(), jitter);
         if let Some(objects) = self.informer.feed.take_batch() {
-            self.before = Some(self.status.clone());
+            self.status_before_batch = Some(self.status.clone());
             self.apply_to(objects).await;
-            self.before = None;
+            self.status_before_batch = None;
             let now = self.context.now();
             self.informer.feed.on_appended(now, 0);
         }
@@ -156,7 +161,7 @@ impl RuleLoop {
     /// Creates a remediation or a Job for each Observation that matches the rule. Its name follows from the
     /// Observation, so that another core that sees the same Observations creates none twice.
     async fn apply_to(&mut self, objects: Vec<Object>) {
-        let mut all = None;
+        let mut cached = None;
         let run = self.stored.spec.action.run.clone();
         // A Job runs in the rule's namespace, whatever the event is about.
         let is_cluster_wide = run.is_some() || self.is_cluster_wide().await;
@@ -165,32 +170,32 @@ impl RuleLoop {
                 warn!("an Observation can't be read, and makes no remediation");
                 continue;
             };
-            let Some(wanted) = self.target_for(&observation, is_cluster_wide) else {
+            let Some(target) = self.target_for(&observation, is_cluster_wide) else {
                 continue;
             };
             if let Some(run) = &run {
-                self.start_job_when_possible(&observation, &wanted.name, run)
+                self.start_job_when_possible(&observation, &target.name, run)
                     .await;
                 continue;
             }
-            let mut known = match all.take() {
-                Some(known) => known,
+            let mut remediations = match cached.take() {
+                Some(remediations) => remediations,
                 None => self.list_remediations().await,
             };
             let now = self.context.now().wall;
             let name = self.name_for(&observation);
-            if known
+            if remediations
                 .iter()
-                .any(|one| one.metadata.name.as_ref() == Some(&name))
+                .any(|existing| existing.metadata.name.as_ref() == Some(&name))
             {
                 // By a core that has ended before it counted the remediation.
                 self.status.made += 1;
-            } else if rules::has_room(&self.stored, &wanted, known.iter(), now) {
-                known.extend(self.create_remediation(name, &observation, wanted).await);
+            } else if rules::has_room(&self.stored, &target, remediations.iter(), now) {
+                remediations.extend(self.create_remediation(name, &observation, target).await);
             } else {
                 self.status.passed_over += 1;
             }
-            all = Some(known);
+            cached = Some(remediations);
         }
     }
 
@@ -201,14 +206,14 @@ impl RuleLoop {
             return known;
         }
         let target = &self.stored.spec.target;
-        let any = Wanted {
+        let kind_only = Wanted {
             api_version: target.api_version.clone(),
             kind: target.kind.clone(),
             ..Wanted::default()
         };
         let remediator = remediator(&self.context, String::new());
         loop {
-            match remediator.find(&any).await {
+            match remediator.find(&kind_only).await {
                 Ok(found) => {
                     self.is_cluster_wide = found.map(|found| found.namespace.is_none());
                     return self.is_cluster_wide.unwrap_or_default();
@@ -222,20 +227,20 @@ impl RuleLoop {
     /// enough, and matches the rule.
     fn target_for(&mut self, observation: &Observation, is_cluster_wide: bool) -> Option<Wanted> {
         let meta = &observation.metadata;
-        let made = meta.creation_timestamp.as_ref()?.0;
-        let own = self.stored.metadata.creation_timestamp.as_ref()?.0;
-        let is_old = Millis(made.as_millisecond()).plus(MAX_AGE) < self.context.now().wall;
+        let observed_at = meta.creation_timestamp.as_ref()?.0;
+        let rule_created_at = self.stored.metadata.creation_timestamp.as_ref()?.0;
+        let is_old = Millis(observed_at.as_millisecond()).plus(MAX_AGE) < self.context.now().wall;
         // One that has waited too long for its Job is counted.
-        if made < own || is_old && self.stored.spec.action.run.is_none() {
+        if observed_at < rule_created_at || is_old && self.stored.spec.action.run.is_none() {
             return None;
         }
         let uid = meta.annotations.as_ref()?.get(INGESTOR_UID)?;
         if Some(&**uid) != self.ingestor_uid().as_ref().map(|uid| &*uid.0) {
             return None;
         }
-        let rule = self.rule.as_ref().ok()?;
+        let rule = self.compiled.as_ref().ok()?;
         match rule.target(&self.stored, &observation.spec, is_cluster_wide) {
-            Ok(wanted) => wanted,
+            Ok(target) => target,
             Err(why) => {
                 self.record_failure(observation, &why);
                 None
@@ -246,7 +251,7 @@ impl RuleLoop {
     fn record_failure(&mut self, observation: &Observation, why: &str) {
         let name = observation.metadata.name.as_deref().unwrap_or_default();
         self.status.failed += 1;
-        self.failure = Some(format!("Observation {name} has made nothing: {why}"));
+        self.last_failure = Some(format!("Observation {name} has made nothing: {why}"));
     }
 
     /// Returns the current UID of the rule's Ingestor; `None` if there is no such Ingestor.
@@ -263,14 +268,14 @@ impl RuleLoop {
     }
 
     async fn list_remediations(&mut self) -> Vec<ZenAgentRemediation> {
-        let home = self
+        let namespace = self
             .stored
             .metadata
             .namespace
             .as_deref()
             .unwrap_or_default();
         loop {
-            match call::list(&self.context.client, home).await {
+            match call::list(&self.context.client, namespace).await {
                 Ok(all) => return all,
                 Err(failure) => Self::back_off("read remediations", &failure).await,
             }
@@ -300,26 +305,26 @@ impl RuleLoop {
         &mut self,
         name: String,
         observation: &Observation,
-        wanted: Wanted,
+        target: Wanted,
     ) -> Option<ZenAgentRemediation> {
         let meta = &self.stored.metadata;
-        let one = rules::remediation(&name, &self.stored, wanted, &observation.spec);
+        let remediation = rules::remediation(&name, &self.stored, target, &observation.spec);
         let path = ZenAgentRemediation::url_path(&(), meta.namespace.as_deref());
         let call = Call::new(
             Verb::Create,
             format!("remediation {name}"),
             format!("{path}?fieldManager={FIELD_MANAGER}"),
         )
-        .with(serde_json::to_vec(&one).unwrap_or_default());
+        .with(serde_json::to_vec(&remediation).unwrap_or_default());
         loop {
-            if self.context.status_owner(&self.uid).is_none() {
+            if self.context.status_owner(&self.namespace_uid).is_none() {
                 tokio::time::sleep(POLL_EVERY).await;
                 continue;
             }
             match call::send_for(&self.context.client, call.clone()).await {
-                Ok(made) => {
+                Ok(created) => {
                     self.status.made += 1;
-                    return Some(made);
+                    return Some(created);
                 }
                 Err(failure) => match failure.cause.code() {
                     Some(409) => return None,
@@ -336,7 +341,11 @@ impl RuleLoop {
     /// Writes the status of the `RemediationRule` if it has changed: conditions at once, and counts after a while.
     async fn write_status_if_due(&mut self) {
         let now = self.context.now();
-        let mut status = self.before.as_ref().unwrap_or(&self.status).clone();
+        let mut status = self
+            .status_before_batch
+            .as_ref()
+            .unwrap_or(&self.status)
+            .clone();
         let generation = self.stored.metadata.generation;
         let (accepted, ready) = self.conditions();
         let old = self.stored.status.as_ref();
@@ -348,7 +357,10 @@ impl RuleLoop {
         .map(|(kind, condition)| condition.to_condition(kind, conditions, generation, now.wall))
         .into();
         status.observed_generation = generation;
-        status.source = Some(cursor::followed(self.informer.feed.progress(), OF));
+        status.source = Some(cursor::followed(
+            self.informer.feed.progress(),
+            CURSOR_DIGEST,
+        ));
         status.owner = old.and_then(|status| status.owner.clone());
         let count =
             |status: &RemediationRuleStatus| (status.made, status.passed_over, status.failed);
@@ -360,21 +372,21 @@ impl RuleLoop {
             Some(old) if count(old) != count(&status) => COUNTS_EVERY,
             Some(_) => IDLE_EVERY,
         };
-        let owner = self.context.status_owner(&self.uid);
-        let Some(owner) = owner.filter(|_| now.instant >= self.written + wait) else {
+        let owner = self.context.status_owner(&self.namespace_uid);
+        let Some(owner) = owner.filter(|_| now.instant >= self.written_at + wait) else {
             return;
         };
         let target = Target::of(&self.stored.metadata);
         let client = &self.context.client;
         match replace_or_get(client, &target, &owner, (old, &status)).await {
-            Ok(stored) => (self.stored, self.written) = (stored, now.instant),
+            Ok(stored) => (self.stored, self.written_at) = (stored, now.instant),
             Err(failure) => Self::back_off("write its status", &failure).await,
         }
     }
 
     fn conditions(&self) -> (ConditionState, ConditionState) {
         let ingestor = &self.stored.spec.matches.ingestor;
-        let accepted = match &self.rule {
+        let accepted = match &self.compiled {
             Err(why) => ConditionState::new(false, "InvalidExpression", why.as_str()),
             Ok(_) if self.ingestor_uid().is_none() => {
                 let why = format!("there is no Ingestor {ingestor} in this namespace");
@@ -382,7 +394,11 @@ impl RuleLoop {
             }
             Ok(_) => ConditionState::new(true, "AsExpected", "the spec is in force"),
         };
-        let ready = match (self.informer.feed.standing(), &self.waits, &self.failure) {
+        let ready = match (
+            self.informer.feed.standing(),
+            &self.job_blocker,
+            &self.last_failure,
+        ) {
             _ if accepted.is_true == Some(false) => accepted.clone(),
             (FeedState::Stands(Trouble::Forbidden(verb)), ..) => {
                 let why = format!("cores may not {verb} Observations: apply deploy/rbac/core.yaml");
@@ -405,6 +421,8 @@ impl RuleLoop {
 
 /// Returns whether two lists of conditions have the same statuses and reasons.
 fn have_same_reasons(old: &[Condition], new: &[Condition]) -> bool {
-    let condition = |one: &Condition| (one.status.clone(), one.reason.clone());
-    old.iter().map(condition).eq(new.iter().map(condition))
+    let status_and_reason = |one: &Condition| (one.status.clone(), one.reason.clone());
+    old.iter()
+        .map(status_and_reason)
+        .eq(new.iter().map(status_and_reason))
 }

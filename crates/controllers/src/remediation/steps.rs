@@ -7,7 +7,7 @@ use tracing::info;
 
 use super::{
     namespace::{NamespaceRemediations, StepOutcome},
-    target::{Plan, StepError, require_approval_policy, uid},
+    target::{Plan, StepError, require_approval_policy, uid_of},
 };
 use crate::conditions::ConditionState;
 
@@ -27,62 +27,65 @@ use remedy::{
 const VERIFY_EVERY: Duration = Duration::from_secs(1);
 
 /// How long a remediation waits while another one changes the same object.
-const BUSY: Duration = Duration::from_secs(1);
+const BUSY_RETRY: Duration = Duration::from_secs(1);
 
 /// Time within which a remediation's change must have helped, if the remediation doesn't set one.
-const WITHIN: Duration = Duration::from_mins(10);
+const DEFAULT_WITHIN: Duration = Duration::from_mins(10);
 
 impl NamespaceRemediations {
     /// Writes the planned change into the remediation's status, so that somebody can approve it.
     pub(super) async fn propose(
         &self,
-        one: &ZenAgentRemediation,
+        remediation: &ZenAgentRemediation,
         plan: &Plan,
         (reason, why): (&str, &str),
     ) -> Result<StepOutcome, StepError> {
-        let (action, target) = (&one.spec.action, &one.spec.target);
-        let is_nothing = plan.patch.is_some() && plan.changes.is_empty();
-        let (phase, condition) = if is_nothing {
-            let why = format!("{} is already as it should be", plan.found.title);
+        let (action, target) = (&remediation.spec.action, &remediation.spec.target);
+        let is_noop = plan.patch.is_some() && plan.changes.is_empty();
+        let (phase, condition) = if is_noop {
+            let why = format!("{} is already as it should be", plan.target_ref.title);
             (
                 Phase::Succeeded,
                 ConditionState::new(true, "NothingToDo", why),
             )
-        } else if one.spec.rule.is_some() && one.spec.approval.is_none() {
+        } else if remediation.spec.rule.is_some() && remediation.spec.approval.is_none() {
             let why = "its rule says next whether somebody has to approve it";
             (Phase::Proposed, ConditionState::new(false, BY_RULE, why))
         } else {
-            (Phase::Proposed, self.approval_required(one, reason, why))
+            (
+                Phase::Proposed,
+                self.approval_required(remediation, reason, why),
+            )
         };
         let now = self.now_as_text();
         let status = |status: &mut RemediationStatus| {
             // An approval that comes with the remediation is looked at next.
             if status.phase.is_some() {
-                status.observed_generation = one.metadata.generation;
+                status.observed_generation = remediation.metadata.generation;
             }
             status.phase = Some(phase);
             status.target = Some(format!("{}/{}", target.kind, target.name));
             status.changes = hidden::redact(&plan.changes);
             status.change = Some(plan::summarize(action, &status.changes));
             status.plan = Some(plan.digest.clone());
-            status.target_uid = Some(uid(&plan.object).to_owned());
+            status.target_uid = Some(uid_of(&plan.object).to_owned());
             status.proposed_at = Some(now.clone());
-            status.ended_at = is_nothing.then_some(now);
+            status.ended_at = is_noop.then_some(now);
             (status.began_at, status.approved_by) = (None, None);
         };
-        self.write_status(one, condition, status).await
+        self.write_status(remediation, condition, status).await
     }
 
     /// Returns the condition which says that somebody has to approve the remediation, and how.
     fn approval_required(
         &self,
-        one: &ZenAgentRemediation,
+        remediation: &ZenAgentRemediation,
         reason: &str,
         why: &str,
     ) -> ConditionState {
-        let joint = if why.is_empty() { "" } else { ": " };
-        let title = self.title(one);
-        let why = format!("{why}{joint}zen-fabric approve {title} shows the changes, and asks");
+        let separator = if why.is_empty() { "" } else { ": " };
+        let title = self.full_name(remediation);
+        let why = format!("{why}{separator}zen-fabric approve {title} shows the changes, and asks");
         ConditionState::new(false, reason, why)
     }
 
@@ -90,183 +93,216 @@ impl NamespaceRemediations {
     /// somebody approves it.
     pub(super) async fn consult_rule(
         &self,
-        one: &ZenAgentRemediation,
+        remediation: &ZenAgentRemediation,
     ) -> Result<StepOutcome, StepError> {
-        let name = one.spec.rule.as_ref().map(|rule| &*rule.name);
+        let name = remediation.spec.rule.as_ref().map(|rule| &*rule.name);
         let name = name.unwrap_or_default();
         let rule = call::get::<RemediationRule>(&self.context.client, Some(&self.namespace), name);
         let rule = match rule.await {
             Ok(rule) => Some(rule),
             Err(failure) if failure.cause.code() == Some(404) => None,
-            Err(failure) => return Err(StepError::Later(failure)),
+            Err(failure) => return Err(StepError::Transient(failure)),
         };
-        let alone = check_automatic_approval(one, rule.as_ref(), self.all.values(), self.now());
-        if let Err((reason, why)) = alone {
-            let condition = self.approval_required(one, reason, &why);
-            return self.write_status(one, condition, |_| {}).await;
+        let automatic = check_automatic_approval(
+            remediation,
+            rule.as_ref(),
+            self.remediations.values(),
+            self.now(),
+        );
+        if let Err((reason, why)) = automatic {
+            let condition = self.approval_required(remediation, reason, &why);
+            return self.write_status(remediation, condition, |_| {}).await;
         }
         // Anybody could write the rule before the policy was in force.
         if let Some(rule) = &rule {
             match require_approval_policy(&self.context.client, &rule.metadata).await {
-                Err(StepError::Never(refusal)) => {
+                Err(StepError::Permanent(refusal)) => {
                     let why = format!("rule {name}: {}", refusal.message);
-                    let condition = self.approval_required(one, "ApprovalRequired", &why);
-                    return self.write_status(one, condition, |_| {}).await;
+                    let condition = self.approval_required(remediation, "ApprovalRequired", &why);
+                    return self.write_status(remediation, condition, |_| {}).await;
                 }
                 checked => checked?,
             }
         }
-        let plan = one.status.as_ref().and_then(|it| it.plan.as_deref());
-        self.begin(one, plan.unwrap_or_default(), None).await
+        let plan = remediation
+            .status
+            .as_ref()
+            .and_then(|it| it.plan.as_deref());
+        self.begin(remediation, plan.unwrap_or_default(), None)
+            .await
     }
 
-    /// Begins a remediation that was approved by a person (`by`), or in advance by its rule. If the target needs
+    /// Begins a remediation that was approved by a person (`approver`), or in advance by its rule. If the target needs
     /// other changes than the approved ones, it proposes those instead.
     pub(super) async fn begin(
         &self,
-        one: &ZenAgentRemediation,
-        approved: &str,
-        by: Option<&str>,
+        remediation: &ZenAgentRemediation,
+        approved_digest: &str,
+        approver: Option<&str>,
     ) -> Result<StepOutcome, StepError> {
-        require_approval_policy(&self.context.client, &one.metadata).await?;
-        let plan = self.plan(one).await?;
-        if is_busy(uid(&plan.object), self.all.values()) {
-            if let Some(by) = by {
+        require_approval_policy(&self.context.client, &remediation.metadata).await?;
+        let plan = self.plan_change(remediation).await?;
+        if is_busy(uid_of(&plan.object), self.remediations.values()) {
+            if let Some(approver) = approver {
                 let why = format!(
-                    "{by} has approved it, and it waits for another remediation of the same object"
+                    "{approver} has approved it, and it waits for another remediation of the same object"
                 );
-                let condition = ConditionState::new(false, reason_to_wait(one, "Busy"), why);
-                self.write_status(one, condition, |_| {}).await?;
+                let condition =
+                    ConditionState::new(false, reason_to_wait(remediation, "Busy"), why);
+                self.write_status(remediation, condition, |_| {}).await?;
             }
-            return Ok(StepOutcome::Again(BUSY));
+            return Ok(StepOutcome::RetryAfter(BUSY_RETRY));
         }
-        if approved != plan.digest {
-            return self.propose_anew(one, &plan).await;
+        if approved_digest != plan.digest {
+            return self.propose_anew(remediation, &plan).await;
         }
-        let why = by.map_or_else(
+        let why = approver.map_or_else(
             || "its rule has approved it in advance".to_owned(),
-            |by| format!("{by} has approved it"),
+            |approver| format!("{approver} has approved it"),
         );
         let now = self.now_as_text();
-        self.write_status(one, ConditionState::new(false, "Running", why), |status| {
-            status.observed_generation = one.metadata.generation;
-            status.phase = Some(Phase::Running);
-            status.approved_by = by.map(str::to_owned);
-            status.began_at = Some(now);
-        })
+        self.write_status(
+            remediation,
+            ConditionState::new(false, "Running", why),
+            |status| {
+                status.observed_generation = remediation.metadata.generation;
+                status.phase = Some(Phase::Running);
+                status.approved_by = approver.map(str::to_owned);
+                status.began_at = Some(now);
+            },
+        )
         .await
     }
 
     async fn propose_anew(
         &self,
-        one: &ZenAgentRemediation,
+        remediation: &ZenAgentRemediation,
         plan: &Plan,
     ) -> Result<StepOutcome, StepError> {
         let why = "the approval was for other changes than are needed now";
-        self.propose(one, plan, ("PlanChanged", why)).await
+        self.propose(remediation, plan, ("PlanChanged", why)).await
     }
 
     /// Changes the remediation's target, unless the target shows that this is done.
-    pub(super) async fn change(&self, one: &ZenAgentRemediation) -> Result<StepOutcome, StepError> {
-        let found = self.find_target(one).await?;
-        let object = self.read_target(one, &found).await?;
-        if !plan::is_applied(one, object.as_ref()) {
-            let plan = self.plan(one).await?;
-            let shown = one.status.as_ref().and_then(|it| it.plan.as_ref());
-            if shown != Some(&plan.digest) {
-                return self.propose_anew(one, &plan).await;
+    pub(super) async fn apply_change(
+        &self,
+        remediation: &ZenAgentRemediation,
+    ) -> Result<StepOutcome, StepError> {
+        let target_ref = self.find_target(remediation).await?;
+        let object = self.read_target(remediation, &target_ref).await?;
+        if !plan::is_applied(remediation, object.as_ref()) {
+            let plan = self.plan_change(remediation).await?;
+            let proposed_digest = remediation.status.as_ref().and_then(|it| it.plan.as_ref());
+            if proposed_digest != Some(&plan.digest) {
+                return self.propose_anew(remediation, &plan).await;
             }
-            let made = if let Some(patch) = &plan.patch {
-                let mark = one.metadata.uid.as_deref().unwrap_or_default();
+            let result = if let Some(patch) = &plan.patch {
+                let mark = remediation.metadata.uid.as_deref().unwrap_or_default();
                 let mut patch = plan::with_precondition_and_mark(patch.clone(), &plan.object, mark);
                 if let Some(text) = hidden::annotation(mark, &plan.changes) {
                     plan::annotate(&mut patch, FORMER_VALUES, text);
                 }
-                let patching = self.remediator.patch(&found, &patch, false);
+                let patching = self.remediator.patch(&target_ref, &patch, false);
                 patching.await.map(drop)
             } else {
-                let deleting = self.remediator.delete(&found, uid(&plan.object), false);
+                let deleting = self
+                    .remediator
+                    .delete(&target_ref, uid_of(&plan.object), false);
                 deleting.await
             };
-            made.map_err(|failure| self.classify_failure(failure, one, &found))?;
-            info!(remediation = %self.title(one), target = found.title, "a remediation has changed its target");
+            result.map_err(|failure| self.classify_failure(failure, remediation, &target_ref))?;
+            info!(remediation = %self.full_name(remediation), target = target_ref.title, "a remediation has changed its target");
         }
         let now = self.now_as_text();
-        let condition =
-            ConditionState::new(false, "Verifying", format!("{} is changed", found.title));
-        self.write_status(one, condition, |status| status.changed_at = Some(now))
-            .await
+        let condition = ConditionState::new(
+            false,
+            "Verifying",
+            format!("{} is changed", target_ref.title),
+        );
+        self.write_status(remediation, condition, |status| {
+            status.changed_at = Some(now)
+        })
+        .await
     }
 
     /// Ends the remediation if the change has helped, or if it takes too long.
-    pub(super) async fn verify(&self, one: &ZenAgentRemediation) -> Result<StepOutcome, StepError> {
-        let found = self.find_target(one).await?;
-        let helped = match self.read_target(one, &found).await {
-            Ok(object) => has_helped(one, object.as_ref()),
-            Err(StepError::Needs(refusal)) => Err(refusal.message),
+    pub(super) async fn verify(
+        &self,
+        remediation: &ZenAgentRemediation,
+    ) -> Result<StepOutcome, StepError> {
+        let target_ref = self.find_target(remediation).await?;
+        let helped = match self.read_target(remediation, &target_ref).await {
+            Ok(object) => has_helped(remediation, object.as_ref()),
+            Err(StepError::Blocked(refusal)) => Err(refusal.message),
             Err(stop) => return Err(stop),
         };
         if helped == Ok(true) {
-            let why = format!("{} is as it should be", found.title);
+            let why = format!("{} is as it should be", target_ref.title);
             let condition = ConditionState::new(true, "AsExpected", why);
-            return self.end(one, Phase::Succeeded, condition).await;
+            return self.end(remediation, Phase::Succeeded, condition).await;
         }
-        let within = one.spec.verify.as_ref();
+        let within = remediation.spec.verify.as_ref();
         let within = within.and_then(|verify| duration::parse(&verify.within).ok());
-        let within = within.unwrap_or(WITHIN);
-        let changed = one.status.as_ref().and_then(|it| it.changed_at.as_ref());
-        let changed = remedy::steps::time(changed).unwrap_or_default();
-        if changed.plus(within) > self.now() {
-            return Ok(StepOutcome::Again(VERIFY_EVERY));
+        let within = within.unwrap_or(DEFAULT_WITHIN);
+        let changed_at = remediation
+            .status
+            .as_ref()
+            .and_then(|it| it.changed_at.as_ref());
+        let changed_at = remedy::steps::time(changed_at).unwrap_or_default();
+        if changed_at.plus(within) > self.now() {
+            return Ok(StepOutcome::RetryAfter(VERIFY_EVERY));
         }
         let error = helped.err().map(|error| format!(": {error}"));
         let why = format!(
             "{} is changed, but not as it should be within {}{}",
-            found.title,
+            target_ref.title,
             duration::format(within),
             error.unwrap_or_default()
         );
         let condition = ConditionState::new(false, "NotVerified", why);
-        self.end(one, Phase::Failed, condition).await
+        self.end(remediation, Phase::Failed, condition).await
     }
 
     /// Undoes the remediation's change of its target, except for values that somebody else has changed since.
-    pub(super) async fn undo(&self, one: &ZenAgentRemediation) -> Result<StepOutcome, StepError> {
-        let status = one.status.clone().unwrap_or_default();
-        let approval = one.spec.approval.as_ref();
+    pub(super) async fn undo(
+        &self,
+        remediation: &ZenAgentRemediation,
+    ) -> Result<StepOutcome, StepError> {
+        let status = remediation.status.clone().unwrap_or_default();
+        let approval = remediation.spec.approval.as_ref();
         let is_approved = approval.is_some_and(|it| Some(&it.plan) == status.plan.as_ref());
-        if one.spec.action.patch.is_none() || status.changed_at.is_none() || !is_approved {
+        if remediation.spec.action.patch.is_none() || status.changed_at.is_none() || !is_approved {
             let why =
                 "only a patch that was made can be undone, and the approval must name its plan";
             return self
-                .record_failed_undo(one, Refusal::new("CannotUndo", why))
+                .record_failed_undo(remediation, Refusal::new("CannotUndo", why))
                 .await;
         }
-        require_approval_policy(&self.context.client, &one.metadata).await?;
-        let found = self.find_target(one).await?;
-        let Some(object) = self.read_target(one, &found).await? else {
-            let why = format!("{} is gone, or was made anew", found.title);
+        require_approval_policy(&self.context.client, &remediation.metadata).await?;
+        let target_ref = self.find_target(remediation).await?;
+        let Some(object) = self.read_target(remediation, &target_ref).await? else {
+            let why = format!("{} is gone, or was made anew", target_ref.title);
             return self
-                .record_failed_undo(one, Refusal::new("CannotUndo", why))
+                .record_failed_undo(remediation, Refusal::new("CannotUndo", why))
                 .await;
         };
-        let uid = one.metadata.uid.as_deref().unwrap_or_default();
+        let uid = remediation.metadata.uid.as_deref().unwrap_or_default();
         let Some(changes) = hidden::restore(uid, status.changes, &object) else {
             let why = format!(
                 "the annotation {FORMER_VALUES} of {} has the former values of another remediation, or is gone",
-                found.title
+                target_ref.title
             );
             return self
-                .record_failed_undo(one, Refusal::new("CannotUndo", why))
+                .record_failed_undo(remediation, Refusal::new("CannotUndo", why))
                 .await;
         };
         let undo = plan::plan_undo(&changes, &object);
         let mark = format!("{uid}/undone");
         if plan::mark(&object) != Some(&mark) {
             let patch = plan::with_precondition_and_mark(undo.patch, &object, &mark);
-            let patched = self.remediator.patch(&found, &patch, false).await;
-            patched.map_err(|failure| self.classify_failure(failure, one, &found))?;
-            info!(remediation = %self.title(one), target = found.title, "a remediation is undone");
+            let patched = self.remediator.patch(&target_ref, &patch, false).await;
+            patched.map_err(|failure| self.classify_failure(failure, remediation, &target_ref))?;
+            info!(remediation = %self.full_name(remediation), target = target_ref.title, "a remediation is undone");
         }
         let why = if undo.others.is_empty() {
             "every value is as it was before".to_owned()
@@ -274,14 +310,18 @@ impl NamespaceRemediations {
             let others = undo.others.join(", ");
             format!("somebody else has changed these values since, and they stay: {others}")
         };
-        self.end(one, Phase::Undone, ConditionState::new(true, "Undone", why))
-            .await
+        self.end(
+            remediation,
+            Phase::Undone,
+            ConditionState::new(true, "Undone", why),
+        )
+        .await
     }
 }
 
 /// Returns whether the remediation's change has helped. The error says why that isn't known.
-fn has_helped(one: &ZenAgentRemediation, object: Option<&Value>) -> Result<bool, String> {
-    let (action, verify) = (&one.spec.action, &one.spec.verify);
+fn has_helped(remediation: &ZenAgentRemediation, object: Option<&Value>) -> Result<bool, String> {
+    let (action, verify) = (&remediation.spec.action, &remediation.spec.verify);
     let Some(object) = object else {
         return if action.delete.is_some() {
             Ok(true)

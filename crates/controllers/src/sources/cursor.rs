@@ -88,7 +88,7 @@ pub fn progress(followed: Option<&Followed>, digest: &str) -> Progress {
         return Progress::default();
     };
     let version = |text: &Option<String>| text.as_ref().and_then(|text| text.parse().ok());
-    let place = match &followed.list {
+    let position = match &followed.list {
         Some(list) => Some(WatchPosition::Within(List {
             first: version(&list.version),
             above: version(&followed.version),
@@ -97,7 +97,7 @@ pub fn progress(followed: Option<&Followed>, digest: &str) -> Progress {
         None => version(&followed.version).map(WatchPosition::After),
     };
     Progress {
-        place,
+        place: position,
         time: followed.time.as_deref().and_then(parse_time),
         told: u64::try_from(followed.seen).unwrap_or_default(),
         gaps: u64::try_from(followed.gaps).unwrap_or_default(),
@@ -249,7 +249,7 @@ pub fn followed(progress: &Progress, digest: &str) -> Followed {
 /// Returns whether an Ingestor's status (`stored`) has the reading position in its objects or logs from `reported`.
 #[must_use]
 pub fn is_kept(reported: &Followed, stored: Option<&Followed>) -> bool {
-    let place = |followed: &Followed| {
+    let position = |followed: &Followed| {
         let Followed {
             of,
             version,
@@ -259,7 +259,7 @@ pub fn is_kept(reported: &Followed, stored: Option<&Followed>) -> bool {
         } = followed.clone();
         (of, version, list, lines)
     };
-    stored.is_some_and(|stored| place(stored) == place(reported))
+    stored.is_some_and(|stored| position(stored) == position(reported))
 }
 
 #[cfg(test)]
@@ -298,16 +298,16 @@ mod tests {
                     until: Millis(1_767_225_600_000),
                 }),
             };
-            let kept = followed(&progress, "a");
-            assert_eq!(super::progress(Some(&kept), "a"), progress);
-            assert_eq!(super::progress(Some(&kept), "b"), Progress::default());
+            let stored = followed(&progress, "a");
+            assert_eq!(super::progress(Some(&stored), "a"), progress);
+            assert_eq!(super::progress(Some(&stored), "b"), Progress::default());
             let counted = Followed {
                 seen: 13,
-                ..kept.clone()
+                ..stored.clone()
             };
-            assert!(is_kept(&counted, Some(&kept)));
-            assert!(!is_kept(&followed(&progress, "b"), Some(&kept)));
-            assert!(!is_kept(&kept, None));
+            assert!(is_kept(&counted, Some(&stored)));
+            assert!(!is_kept(&followed(&progress, "b"), Some(&stored)));
+            assert!(!is_kept(&stored, None));
         }
         assert_eq!(progress(None, "a"), Progress::default());
     }
@@ -332,11 +332,11 @@ mod tests {
             told: 9,
             ..beginning(Millis(1_767_225_600_999))
         };
-        let kept = followed_lines(&lines, "a");
-        assert_eq!(super::lines(Some(&kept), "a"), Some(lines));
-        assert_eq!(super::lines(Some(&kept), "b"), None);
+        let stored = followed_lines(&lines, "a");
+        assert_eq!(super::lines(Some(&stored), "a"), Some(lines));
+        assert_eq!(super::lines(Some(&stored), "b"), None);
         assert!(!is_kept(
-            &kept,
+            &stored,
             Some(&followed_lines(&beginning(Millis(0)), "a"))
         ));
     }

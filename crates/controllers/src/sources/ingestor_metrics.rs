@@ -30,7 +30,7 @@ pub(super) struct SourceGauges {
     pub(super) ingestor: Box<str>,
     /// How many versions of objects, or log lines, the source has reported.
     pub(super) seen: u64,
-    pub(super) behind: Option<Instant>,
+    pub(super) behind_since: Option<Instant>,
     /// When changes were last missed, for each kind of loss, such as deletions of objects or rotated log lines.
     pub(super) missed: BTreeMap<Missed, Millis>,
 }
@@ -43,17 +43,17 @@ impl SourceGauges {
         let missed = self.missed.iter();
         let missed = missed.filter(|(what, _)| **what != Missed::Replaced);
         let missed = missed.map(|(_, at)| at.0).max();
-        Reverse((self.behind.map(Reverse), missed, self.seen))
+        Reverse((self.behind_since.map(Reverse), missed, self.seen))
     }
 }
 
 /// Collects metrics about the Kubernetes objects and container logs that this core follows, for each Ingestor.
 #[derive(Clone, Debug)]
 pub(super) struct IngestorMetrics {
-    all: Arc<Mutex<HashMap<IngestorUid, SourceGauges>>>,
+    gauges: Arc<Mutex<HashMap<IngestorUid, SourceGauges>>>,
     clock: Arc<dyn Clock>,
     /// Names, help texts and labels of the metrics about followed objects and logs.
-    described: Arc<Series>,
+    descriptions: Arc<Series>,
 }
 
 #[derive(Debug)]
@@ -65,21 +65,21 @@ struct Series {
 
 impl Series {
     fn new() -> prometheus::Result<Self> {
-        let names = ["namespace", INGESTOR];
+        let labels = ["namespace", INGESTOR];
         Ok(Self {
             seen: IntCounterVec::new(
                 Opts::new(
                     "source_seen_total",
                     "Versions of objects, or lines, that a source has seen.",
                 ),
-                &names,
+                &labels,
             )?,
             behind: GaugeVec::new(
                 Opts::new(
                     "source_behind_seconds",
                     "For how long a source hasn't followed every change; 0 if it does.",
                 ),
-                &names,
+                &labels,
             )?,
             missed: IntGaugeVec::new(
                 Opts::new(
@@ -92,15 +92,15 @@ impl Series {
     }
 
     fn set(&self, gauges: &SourceGauges, now: Instant) {
-        let names: [&str; 2] = [&gauges.namespace, &gauges.ingestor];
-        self.seen.with_label_values(&names).inc_by(gauges.seen);
+        let labels: [&str; 2] = [&gauges.namespace, &gauges.ingestor];
+        self.seen.with_label_values(&labels).inc_by(gauges.seen);
         let behind = gauges
-            .behind
+            .behind_since
             .map(|since| now.saturating_duration_since(since));
         let behind = behind.unwrap_or_default().as_secs_f64();
-        self.behind.with_label_values(&names).set(behind);
+        self.behind.with_label_values(&labels).set(behind);
         for (missed, at) in &gauges.missed {
-            let [namespace, ingestor] = names;
+            let [namespace, ingestor] = labels;
             let missed = self
                 .missed
                 .with_label_values(&[namespace, ingestor, label(*missed)]);
@@ -116,24 +116,24 @@ impl Series {
 impl IngestorMetrics {
     pub(super) fn new(clock: Arc<dyn Clock>) -> prometheus::Result<Self> {
         Ok(Self {
-            all: Arc::default(),
+            gauges: Arc::default(),
             clock,
-            described: Arc::new(Series::new()?),
+            descriptions: Arc::new(Series::new()?),
         })
     }
 
     /// Stores the values of the metrics about an Ingestor's objects or logs; `None`: this core has stopped them.
     pub(super) fn set(&self, uid: &IngestorUid, gauges: Option<SourceGauges>) {
         match gauges {
-            Some(gauges) => drop(self.all.lock().insert(uid.clone(), gauges)),
-            None => drop(self.all.lock().remove(uid)),
+            Some(gauges) => drop(self.gauges.lock().insert(uid.clone(), gauges)),
+            None => drop(self.gauges.lock().remove(uid)),
         }
     }
 }
 
 impl Collector for IngestorMetrics {
     fn desc(&self) -> Vec<&Desc> {
-        let all = self.described.collectors().into_iter();
+        let all = self.descriptions.collectors().into_iter();
         all.flat_map(Collector::desc).collect()
     }
 
@@ -141,7 +141,7 @@ impl Collector for IngestorMetrics {
         let Ok(series) = Series::new() else {
             return Vec::new();
         };
-        let mut all: Vec<SourceGauges> = self.all.lock().values().cloned().collect();
+        let mut all: Vec<SourceGauges> = self.gauges.lock().values().cloned().collect();
         all.sort_by_cached_key(SourceGauges::rank);
         let now = self.clock.instant();
         for gauges in all.iter().take(MAX_LABELLED) {
@@ -178,7 +178,7 @@ mod tests {
             by_ingestor.set(&uid(number), Some(source(number)));
         }
         let behind = SourceGauges {
-            behind: Some(clock.instant()),
+            behind_since: Some(clock.instant()),
             ..source(7)
         };
         let missed = [
@@ -202,13 +202,13 @@ mod tests {
             .encode_to_string(&registry.gather())
             .unwrap();
         let has_line = |line: &str| text.lines().any(|one| one == line);
-        let of = |number: u64| format!(r#"{{ingestor="source-{number}",namespace="team"}}"#);
+        let labels = |number: u64| format!(r#"{{ingestor="source-{number}",namespace="team"}}"#);
         assert!(
-            has_line(&format!("source_behind_seconds{} 60", of(7))),
+            has_line(&format!("source_behind_seconds{} 60", labels(7))),
             "{text}"
         );
-        assert!(has_line(&format!("source_behind_seconds{} 0", of(8))));
-        assert!(has_line(&format!("source_seen_total{} 298", of(298))));
+        assert!(has_line(&format!("source_behind_seconds{} 0", labels(8))));
+        assert!(has_line(&format!("source_seen_total{} 298", labels(298))));
         let lines = r#"{ingestor="source-8",missed="lines",namespace="team"} 9"#;
         assert!(has_line(&format!("source_missed_timestamp_seconds{lines}")));
         assert!(!text.contains(r#""source-9""#) && !text.contains(r#""source-299""#));

@@ -20,22 +20,22 @@ pub(super) enum LogEvent {
         Lines<Body>,
         Result<Option<BytesMut>, lines::Error>,
     ),
-    Checked(Result<(), Unread>),
+    Probed(Result<(), Unread>),
 }
 
 pub(super) struct Logs {
     pub(super) tails: Tails,
     reader: Reader,
     /// A future for each container's log that is open, and for each request to open or check one.
-    open: FuturesUnordered<BoxFuture<'static, LogEvent>>,
+    pending: FuturesUnordered<BoxFuture<'static, LogEvent>>,
 }
 
 impl Logs {
-    pub(super) fn new(reader: Reader, only: Option<&str>, stored: LogProgress) -> Self {
+    pub(super) fn new(reader: Reader, only_container: Option<&str>, stored: LogProgress) -> Self {
         Self {
-            tails: Tails::new(only.map(Into::into), stored),
+            tails: Tails::new(only_container.map(Into::into), stored),
             reader,
-            open: FuturesUnordered::new(),
+            pending: FuturesUnordered::new(),
         }
     }
 
@@ -54,7 +54,7 @@ impl Logs {
         match feed.standing() {
             FeedState::Follows => self.tails.pod_list_complete(now),
             // Who may not see the Pods may not read their logs either.
-            FeedState::Stands(Trouble::Forbidden(_)) if !self.open.is_empty() => {
+            FeedState::Stands(Trouble::Forbidden(_)) if !self.pending.is_empty() => {
                 self.on_denied(now);
             }
             FeedState::Begins | FeedState::CatchesUp | FeedState::Stands(_) => {}
@@ -62,12 +62,12 @@ impl Logs {
         while let Some(log) = self.tails.next_log(now) {
             let (reader, container) = (self.reader.clone(), log.container.clone());
             let opening = async move { LogEvent::Opened(container, reader.open(log).await) };
-            self.open.push(opening.boxed());
+            self.pending.push(opening.boxed());
         }
         if let Some((pod, container)) = self.tails.container_to_probe(now) {
             let reader = self.reader.clone();
-            let checking = async move { LogEvent::Checked(reader.check(pod, container).await) };
-            self.open.push(checking.boxed());
+            let probing = async move { LogEvent::Probed(reader.check(pod, container).await) };
+            self.pending.push(probing.boxed());
         }
     }
 
@@ -76,7 +76,7 @@ impl Logs {
             let line = lines.next().await;
             LogEvent::Line(container, lines, line)
         };
-        self.open.push(reading.boxed());
+        self.pending.push(reading.boxed());
     }
 
     fn on_denied(&mut self, now: Now) {
@@ -86,7 +86,7 @@ impl Logs {
 
     /// Closes the logs of all containers.
     pub(super) fn close(&mut self) {
-        self.open.clear();
+        self.pending.clear();
     }
 
     pub(super) fn on_log_event(&mut self, now: Now, event: LogEvent, jitter: f64) {
@@ -95,7 +95,7 @@ impl Logs {
                 self.tails.on_log_opened(&container);
                 self.read_next_line(container, lines);
             }
-            LogEvent::Opened(_, Err(Unread::Denied)) | LogEvent::Checked(Err(Unread::Denied)) => {
+            LogEvent::Opened(_, Err(Unread::Denied)) | LogEvent::Probed(Err(Unread::Denied)) => {
                 self.on_denied(now);
             }
             LogEvent::Opened(container, Err(why)) => {
@@ -113,7 +113,7 @@ impl Logs {
                 self.tails
                     .on_log_failed(now, &container, Unread::Lost, jitter);
             }
-            LogEvent::Checked(_) => {}
+            LogEvent::Probed(_) => {}
         }
     }
 }
@@ -121,7 +121,7 @@ impl Logs {
 /// Waits for the next line or other result of the containers' logs; for ever if none is open.
 pub(super) async fn next(logs: &mut Option<Logs>) -> LogEvent {
     if let Some(logs) = logs
-        && let Some(event) = logs.open.next().await
+        && let Some(event) = logs.pending.next().await
     {
         return event;
     }

@@ -10,7 +10,7 @@ use ops::metrics::Registrar;
 
 /// Upper bounds of the buckets for the wait for the journal, in seconds: from a sync (1 ms) to a journal that takes
 /// nothing for a minute.
-const APPEND: &[f64] = &[0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0, 60.0];
+const APPEND_BUCKETS: &[f64] = &[0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0, 60.0];
 
 #[derive(Clone, Debug)]
 pub struct Metrics {
@@ -22,7 +22,7 @@ pub struct Metrics {
     pub running: IntGauge,
     /// Number of Ingestors on this core whose objects or logs can't be followed without delay at the moment.
     pub behind: IntGauge,
-    delay: Histogram,
+    append_seconds: Histogram,
 }
 
 pub(super) const fn label(missed: Missed) -> &'static str {
@@ -63,10 +63,10 @@ impl Metrics {
                 "sources_behind",
                 "Sources that don't follow every change now.",
             )?,
-            delay: add.seconds(
+            append_seconds: add.seconds(
                 "source_append_seconds",
                 "From the first change of a batch until the journal has it, in seconds.",
-                APPEND,
+                APPEND_BUCKETS,
             )?,
         };
         for outcome in ["accepted", "known", "too_large"] {
@@ -85,17 +85,17 @@ impl Metrics {
         Ok(metrics)
     }
 
-    /// Counts events that a journal has stored, made of changed objects or log lines. `after` is the time since the
+    /// Counts events that a journal has stored, made of changed objects or log lines. `latency` is the time since the
     /// first of these changes was read from the API server.
-    pub fn taken(&self, taken: BatchCounts, after: Duration) {
+    pub fn taken(&self, counts: BatchCounts, latency: Duration) {
         for (outcome, count) in [
-            ("accepted", taken.accepted),
-            ("known", taken.known),
-            ("too_large", taken.too_large),
+            ("accepted", counts.accepted),
+            ("known", counts.known),
+            ("too_large", counts.too_large),
         ] {
             self.events.with_label_values(&[outcome]).inc_by(count);
         }
-        self.delay.observe(after.as_secs_f64());
+        self.append_seconds.observe(latency.as_secs_f64());
     }
 
     /// Counts a gap, which is a period in which a source may have missed changes.

@@ -34,15 +34,15 @@ pub(super) struct Reporter {
     digest: String,
     published: Option<SourceState>,
     /// When the last report for the Ingestor's status was made.
-    at: Instant,
+    published_at: Instant,
     /// Last check of the source's progress: when, how many events it had sent by then, and to which journal.
     last_check: Option<(Instant, u64, Option<LogId>)>,
     /// True if events were sent to a journal since the reading position for the status was last updated.
-    is_late: bool,
+    has_unreported_events: bool,
     /// Since when the source hasn't followed every change; `None`: it follows all.
-    behind: Option<(Instant, Millis)>,
+    behind_since: Option<(Instant, Millis)>,
     /// Since when changes are read late, if that began while another core read them and hasn't ended since.
-    behind_before: Option<Millis>,
+    inherited_behind_since: Option<Millis>,
     counts_as_behind: bool,
     gaps: u64,
     gauges: SourceGauges,
@@ -87,15 +87,15 @@ impl Reporter {
         let meta = &ingestor.metadata;
         let name = |name: &Option<String>| name.as_deref().unwrap_or_default().into();
         Self {
-            at: now,
+            published_at: now,
             sources,
             uid: uid.clone(),
             digest: digest.to_owned(),
             published: None,
             last_check: None,
-            is_late: false,
-            behind: None,
-            behind_before: cursor::behind(ingestor, digest),
+            has_unreported_events: false,
+            behind_since: None,
+            inherited_behind_since: cursor::behind(ingestor, digest),
             counts_as_behind: false,
             gaps,
             stop,
@@ -110,32 +110,35 @@ impl Reporter {
 
     /// Returns when to call [`Reporter::report`], which reports how far objects or logs were read, at the latest.
     pub(super) fn next_wakeup(&self) -> Option<Instant> {
-        let behind = self.behind.filter(|_| !self.counts_as_behind);
+        let behind = self.behind_since.filter(|_| !self.counts_as_behind);
         let behind = behind.map(|(since, _)| since + BEHIND_AFTER);
-        let last_check = self.last_check.filter(|_| self.is_late);
-        let looks = last_check.map(|(at, ..)| at + REPORT_EVERY);
-        behind.into_iter().chain(looks).min()
+        let last_check = self.last_check.filter(|_| self.has_unreported_events);
+        let report_at = last_check.map(|(at, ..)| at + REPORT_EVERY);
+        behind.into_iter().chain(report_at).min()
     }
 
     /// Returns whether the Ingestor's status (`stored`) says how far its objects or logs were read by now.
     pub(super) fn is_stored(&self, stored: Option<&Followed>) -> bool {
-        let published = self.published.as_ref().filter(|_| !self.is_late);
+        let published = self
+            .published
+            .as_ref()
+            .filter(|_| !self.has_unreported_events);
         published.is_some_and(|published| cursor::is_kept(&published.followed, stored))
     }
 
     /// Returns since when changes are read late, if that has lasted for at least `BEHIND_AFTER`.
-    fn update_behind(&mut self, standing: &FeedState, now: Now) -> Option<String> {
-        if *standing == FeedState::Follows {
-            (self.behind, self.behind_before) = (None, None);
+    fn update_behind(&mut self, feed_state: &FeedState, now: Now) -> Option<String> {
+        if *feed_state == FeedState::Follows {
+            (self.behind_since, self.inherited_behind_since) = (None, None);
             return None;
         }
-        let wall = self.behind_before.take().unwrap_or(now.wall);
+        let wall = self.inherited_behind_since.take().unwrap_or(now.wall);
         let since = *self
-            .behind
+            .behind_since
             .get_or_insert_with(|| (instant_of(now, wall), wall));
         let (since, wall) = since;
-        let lasts = now.instant.saturating_duration_since(since);
-        (lasts >= BEHIND_AFTER).then(|| time(wall).to_string())
+        let duration = now.instant.saturating_duration_since(since);
+        (duration >= BEHIND_AFTER).then(|| time(wall).to_string())
     }
 
     /// Counts new periods with missed changes in the metrics, which also show when the last period ended.
@@ -149,53 +152,59 @@ impl Reporter {
         self.gaps = gaps;
     }
 
-    /// Reports for the Ingestor's status whether its objects or logs can be followed (`standing`), and how far they
+    /// Reports for the Ingestor's status whether its objects or logs can be followed (`feed_state`), and how far they
     /// were read (`progress`). If only `progress` has changed, without an event, there is a report every [`IDLE_EVERY`].
     pub(super) fn report(
         &mut self,
         now: Now,
-        standing: FeedState,
+        feed_state: FeedState,
         progress: SourceProgress<'_>,
         log: Option<LogId>,
     ) {
-        let begins = standing == FeedState::Begins;
-        if begins && self.published.is_none() {
+        let is_starting = feed_state == FeedState::Begins;
+        if is_starting && self.published.is_none() {
             // The status keeps what it says.
             return;
         }
         // One of lines begins to list its Pods anew when nobody can say which have gone.
-        let standing = if begins {
+        let feed_state = if is_starting {
             FeedState::CatchesUp
         } else {
-            standing
+            feed_state
         };
-        let behind_since = self.update_behind(&standing, now);
+        let behind_since = self.update_behind(&feed_state, now);
         let is_behind = behind_since.is_some();
         let was_behind = std::mem::replace(&mut self.counts_as_behind, is_behind);
         if is_behind != was_behind {
             let metrics = &self.sources.metrics;
             metrics.behind.add(if is_behind { 1 } else { -1 });
         }
-        let is_news = is_behind != was_behind || progress.gaps().0 != self.gaps;
-        let stands = self.published.as_ref().map(|published| &published.standing);
-        if !is_news
-            && stands == Some(&standing)
+        let is_urgent = is_behind != was_behind || progress.gaps().0 != self.gaps;
+        let published_state = self.published.as_ref().map(|published| &published.standing);
+        if !is_urgent
+            && published_state == Some(&feed_state)
             && let Some((at, seen, to)) = self.last_check
             && to == log
             && now.instant.saturating_duration_since(at) < REPORT_EVERY
         {
-            self.is_late = seen != progress.events_sent();
+            self.has_unreported_events = seen != progress.events_sent();
             return;
         }
         self.last_check = Some((now.instant, progress.events_sent(), log));
-        self.is_late = false;
+        self.has_unreported_events = false;
         self.count_gaps(progress.gaps());
         let followed = Followed {
             log: log.map(|log| log.to_string()),
             behind_since,
             ..progress.followed(&self.digest)
         };
-        self.publish_if_changed(now.instant, SourceState { followed, standing });
+        self.publish_if_changed(
+            now.instant,
+            SourceState {
+                followed,
+                standing: feed_state,
+            },
+        );
     }
 
     fn publish_if_changed(&mut self, now: Instant, mut state: SourceState) {
@@ -205,17 +214,20 @@ impl Reporter {
                 time: published.followed.time.clone(),
                 ..state.followed.clone()
             };
-            let lately = now.saturating_duration_since(self.at) < IDLE_EVERY;
-            if idle == published.followed && lately {
+            let is_recent = now.saturating_duration_since(self.published_at) < IDLE_EVERY;
+            if idle == published.followed && is_recent {
                 state.followed = idle;
             }
             if state == *published {
                 return;
             }
         }
-        self.at = now;
+        self.published_at = now;
         self.gauges.seen = self.last_check.map_or(0, |(_, seen, _)| seen);
-        self.gauges.behind = self.behind.filter(|_| self.counts_as_behind).map(|it| it.0);
+        self.gauges.behind_since = self
+            .behind_since
+            .filter(|_| self.counts_as_behind)
+            .map(|it| it.0);
         let gauges = self.gauges.clone();
         self.sources
             .publish(&self.uid, state.clone(), gauges, &self.stop);

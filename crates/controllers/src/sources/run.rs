@@ -46,17 +46,17 @@ pub(super) struct Source {
     /// Follows the Kubernetes objects of the source or, for a source of logs, the Pods.
     informer: Informer,
     logs: Option<Logs>,
-    choice: GatewayChoice,
+    gateway_choice: GatewayChoice,
     /// True if the Ingestor's status says how far objects or logs were read under the present settings. If it
     /// doesn't yet, these are new, and events go only to a gateway that already has the new rules for them.
     has_stored_cursor: bool,
     appending: Option<Appending>,
     /// A batch of events that no journal takes yet, and since when it waits.
-    waiting: Option<(Vec<Sourced>, Instant)>,
+    waiting_batch: Option<(Vec<Sourced>, Instant)>,
     /// For the changes that are in no batch of events yet: when the first was read from the API server.
-    read: Option<Instant>,
+    buffered_since: Option<Instant>,
     /// When the oldest change in the batch that is being sent to a journal was read from the API server.
-    sent: Instant,
+    batch_read_at: Instant,
     reporter: Reporter,
 }
 
@@ -78,26 +78,26 @@ impl Source {
         let users = accounts::users(core, ACCOUNT, &namespace);
         let status = ingestor.status.as_ref();
         let stored = status.and_then(|status| status.source.as_ref());
-        let (feed, logs, has_stored_cursor, missed) = match source {
+        let (feed, logs, has_stored_cursor, gaps) = match source {
             Inside::Objects(informer) => {
                 let progress = cursor::progress(stored, digest);
                 let has_stored_cursor = progress != Progress::default();
-                let missed = (progress.gaps, progress.gap);
+                let gaps = (progress.gaps, progress.gap);
                 let feed = Feed::new(cursor::following(informer), progress);
-                (feed, None, has_stored_cursor, missed)
+                (feed, None, has_stored_cursor, gaps)
             }
             Inside::Lines(wanted) => {
                 let lines = cursor::lines(stored, digest);
                 let has_stored_cursor = lines.is_some();
                 let lines = lines.unwrap_or_else(|| cursor::beginning(context.clock.now()));
-                let missed = (lines.gaps, lines.gap);
+                let gaps = (lines.gaps, lines.gap);
                 let reader = Reader::new(client.clone(), namespace.clone(), users.clone());
                 let logs = Logs::new(reader, wanted.container.as_deref(), lines);
                 let feed = Feed::new(cursor::PODS, Progress::default());
-                (feed, Some(logs), has_stored_cursor, missed)
+                (feed, Some(logs), has_stored_cursor, gaps)
             }
         };
-        let which = selector(source, namespace);
+        let selection = selector(source, namespace);
         let now = context.clock.instant();
         Some(Self {
             has_stored_cursor,
@@ -105,17 +105,17 @@ impl Source {
                 Arc::clone(&sources),
                 &uid,
                 (ingestor, digest),
-                missed,
+                gaps,
                 now,
                 stop,
             ),
-            informer: Informer::new(feed, Objects::new(client, which, users)),
+            informer: Informer::new(feed, Objects::new(client, selection, users)),
             logs,
-            choice: GatewayChoice::new(uid.clone(), cursor::stored_log(stored)),
+            gateway_choice: GatewayChoice::new(uid.clone(), cursor::stored_log(stored)),
             appending: None,
-            waiting: None,
-            read: None,
-            sent: now,
+            waiting_batch: None,
+            buffered_since: None,
+            batch_read_at: now,
             context,
             sources,
             uid,
@@ -132,7 +132,7 @@ impl Source {
             if let Some(logs) = &mut self.logs {
                 logs.follow(&mut self.informer.feed, now);
             }
-            self.note_read(now.instant);
+            self.note_buffered_changes(now.instant);
             // The report comes first: the status must have it before events go to another gateway.
             self.report();
             self.append();
@@ -145,12 +145,12 @@ impl Source {
                 logs.and_then(|logs| logs.tails.next_wakeup()),
             ];
             let wakeups = wakeups.into_iter().flatten().min();
-            let room = self.informer.feed.has_room();
+            let has_room = self.informer.feed.has_room();
             let reads_logs = logs.is_some_and(|logs| logs.tails.has_room());
             tokio::select! {
-                event = self.informer.next(room) => self.on_informer_event(event),
+                event = self.informer.next(has_room) => self.on_informer_event(event),
                 event = logs::next(&mut self.logs), if reads_logs => self.on_log_event(event),
-                (log, taken) = optional(&mut self.appending) => self.on_append_result(log, taken),
+                (log, result) = optional(&mut self.appending) => self.on_append_result(log, result),
                 () = sleep_until(&*clock, wakeups) => {}
             }
         }
@@ -176,13 +176,13 @@ impl Source {
     // === the journal ===
 
     /// Notes the time if changes from the API server now begin to wait for a journal.
-    fn note_read(&mut self, now: Instant) {
+    fn note_buffered_changes(&mut self, now: Instant) {
         let logs = self.logs.as_ref();
         if logs.map_or_else(
             || self.informer.feed.has_objects(),
             |logs| logs.tails.has_lines(),
         ) {
-            self.read.get_or_insert(now);
+            self.buffered_since.get_or_insert(now);
         }
     }
 
@@ -208,21 +208,21 @@ impl Source {
     /// Sends the next changes as events to a gateway's journal, if one takes them and this core may write now.
     fn append(&mut self) {
         let now = self.context.clock.instant();
-        if self.appending.is_none() && self.waiting.is_none() {
-            self.waiting = self.take_batch().map(|events| (events, now));
-            if self.waiting.is_some() {
-                self.sent = self.read.take().unwrap_or(now);
+        if self.appending.is_none() && self.waiting_batch.is_none() {
+            self.waiting_batch = self.take_batch().map(|events| (events, now));
+            if self.waiting_batch.is_some() {
+                self.batch_read_at = self.buffered_since.take().unwrap_or(now);
             }
         }
-        let Some((events, since)) = self.waiting.take() else {
+        let Some((events, since)) = self.waiting_batch.take() else {
             return;
         };
         let trouble = match self.choose_gateway() {
             Ok(gateway) => {
                 let (context, uid) = (Arc::clone(&self.context), self.uid.clone());
                 let appending = async move {
-                    let taken = gateway_choice::append(&context, &*gateway, uid, events).await;
-                    (gateway.log(), taken)
+                    let result = gateway_choice::append(&context, &*gateway, uid, events).await;
+                    (gateway.log(), result)
                 };
                 self.appending = Some(appending.boxed());
                 return;
@@ -230,7 +230,7 @@ impl Source {
             Err(trouble) => trouble,
         };
         if now.saturating_duration_since(since) < HOLD_BATCH_FOR {
-            self.waiting = Some((events, since));
+            self.waiting_batch = Some((events, since));
         } else {
             self.on_append_failed(trouble);
         }
@@ -238,17 +238,17 @@ impl Source {
 
     /// Returns the gateway's journal that takes events at the moment, or the reason why there is none.
     fn choose_gateway(&mut self) -> Result<Arc<dyn Gateway>, Trouble> {
-        let none = |why: &str| Trouble::NoGateway(why.to_owned());
+        let no_gateway = |why: &str| Trouble::NoGateway(why.to_owned());
         if !self.context.ownership.may_write() {
-            return Err(none("this core may not write now"));
+            return Err(no_gateway("this core may not write now"));
         }
         let Some(ingestor) = self.context.ingestors.get(&self.uid) else {
-            return Err(none("the Ingestor is gone"));
+            return Err(no_gateway("the Ingestor is gone"));
         };
         let stored = ingestor.status.as_ref();
         let stored = stored.and_then(|status| status.source.as_ref());
         let may_move = || self.reporter.is_stored(stored);
-        let gateway = self.choice.choose(&self.context, may_move)?;
+        let gateway = self.gateway_choice.choose(&self.context, may_move)?;
         if !self.has_stored_cursor
             && !gateway_choice::is_up_to_date(&*gateway, &self.uid, &ingestor)
         {
@@ -260,35 +260,35 @@ impl Source {
 
     /// Returns when to check again whether a journal takes the waiting events; `None` if no events wait.
     fn next_gateway_check(&self) -> Option<Instant> {
-        let waits = self.waiting.is_some();
+        let waits = self.waiting_batch.is_some();
         waits.then(|| self.context.clock.instant() + GATEWAY_RETRY)
     }
 
-    fn on_append_result(&mut self, log: LogId, taken: Result<BatchCounts, NotTaken>) {
+    fn on_append_result(&mut self, log: LogId, result: Result<BatchCounts, NotTaken>) {
         let now = self.context.now();
-        match taken {
-            Ok(taken) => {
-                let after = now.instant.saturating_duration_since(self.sent);
-                self.sources.metrics.taken(taken, after);
-                if taken.too_large > 0 {
-                    warn!(ingestor = %self.uid, events = taken.too_large, "objects or lines are larger than an event may be, and are left out");
+        match result {
+            Ok(result) => {
+                let latency = now.instant.saturating_duration_since(self.batch_read_at);
+                self.sources.metrics.taken(result, latency);
+                if result.too_large > 0 {
+                    warn!(ingestor = %self.uid, events = result.too_large, "objects or lines are larger than an event may be, and are left out");
                 }
                 self.has_stored_cursor = true;
                 match &mut self.logs {
-                    Some(logs) => logs.tails.on_appended(now, taken.too_large),
-                    None => self.informer.feed.on_appended(now, taken.too_large),
+                    Some(logs) => logs.tails.on_appended(now, result.too_large),
+                    None => self.informer.feed.on_appended(now, result.too_large),
                 }
             }
             Err(error) => {
                 debug!(ingestor = %self.uid, %log, %error, "a journal accepts no events of a source");
-                let trouble = self.choice.on_rejection(&self.context, log, &error);
+                let trouble = self.gateway_choice.on_rejection(&self.context, log, &error);
                 self.on_append_failed(trouble);
             }
         }
     }
 
     fn on_append_failed(&mut self, trouble: Trouble) {
-        (self.waiting, self.read) = (None, None);
+        (self.waiting_batch, self.buffered_since) = (None, None);
         let jitter = rand::random();
         let now = self.context.now();
         match &mut self.logs {
@@ -304,24 +304,24 @@ impl Source {
 
     fn report(&mut self) {
         let now = self.context.now();
-        let (standing, progress) = match &self.logs {
+        let (state, progress) = match &self.logs {
             None => (
                 self.informer.feed.standing(),
                 SourceProgress::Objects(self.informer.feed.progress()),
             ),
             Some(logs) => {
-                let of_pods = self.informer.feed.standing();
-                let follows = of_pods == FeedState::Follows;
-                let standing = if follows {
+                let pods_state = self.informer.feed.standing();
+                let follows = pods_state == FeedState::Follows;
+                let state = if follows {
                     logs.tails.standing()
                 } else {
-                    of_pods
+                    pods_state
                 };
-                (standing, SourceProgress::Lines(logs.tails.progress()))
+                (state, SourceProgress::Lines(logs.tails.progress()))
             }
         };
         self.reporter
-            .report(now, standing, progress, self.choice.log());
+            .report(now, state, progress, self.gateway_choice.log());
     }
 }
 

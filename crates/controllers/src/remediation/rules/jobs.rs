@@ -21,10 +21,10 @@ use resources::target::ACCOUNT;
 const BLOCKED_RETRY: Duration = Duration::from_secs(10);
 
 /// Shortest and longest time between two counts of the unfinished Jobs while there are as many as the rule allows.
-const COUNTS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+const RECOUNT_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 
 /// Reason of the condition `Ready` while as many Jobs are unfinished as the rule allows.
-const LIMIT: &str = "LimitReached";
+const LIMIT_REACHED: &str = "LimitReached";
 
 impl RuleLoop {
     /// Starts the Job for an Observation as soon as that is possible, or counts the Observation as passed over after
@@ -35,43 +35,46 @@ impl RuleLoop {
         cron_job: &str,
         run: &RunJob,
     ) {
-        let made = created_at(&observation.metadata);
-        let mut pause = COUNTS.0;
-        while made.plus(MAX_AGE) >= self.context.now().wall {
+        let observed_at = created_at(&observation.metadata);
+        let mut pause = RECOUNT_BACKOFF.0;
+        while observed_at.plus(MAX_AGE) >= self.context.now().wall {
             let (condition, wait) = match self.try_start_job(observation, cron_job, run).await {
                 Ok(true) => {
                     self.status.made += 1;
-                    self.waits = None;
+                    self.job_blocker = None;
                     return;
                 }
                 Ok(false) => {
                     tokio::time::sleep(POLL_EVERY).await;
                     continue;
                 }
-                Err(StepError::Never(refusal)) => {
+                Err(StepError::Permanent(refusal)) => {
                     self.record_failure(observation, &refusal.message);
-                    self.waits = None;
+                    self.job_blocker = None;
                     return;
                 }
-                Err(StepError::Needs(refusal)) if refusal.reason == LIMIT => {
+                Err(StepError::Blocked(refusal)) if refusal.reason == LIMIT_REACHED => {
                     let wait = pause;
-                    pause = (pause * 2).min(COUNTS.1);
-                    (ConditionState::new(true, LIMIT, refusal.message), wait)
+                    pause = (pause * 2).min(RECOUNT_BACKOFF.1);
+                    (
+                        ConditionState::new(true, LIMIT_REACHED, refusal.message),
+                        wait,
+                    )
                 }
-                Err(StepError::Needs(refusal)) => {
+                Err(StepError::Blocked(refusal)) => {
                     let condition = ConditionState::new(false, refusal.reason, refusal.message);
                     (condition, BLOCKED_RETRY)
                 }
-                Err(StepError::Later(failure) | StepError::Unwritten(failure)) => {
+                Err(StepError::Transient(failure) | StepError::StatusWrite(failure)) => {
                     let condition = ConditionState::new(false, "Unavailable", failure.to_string());
                     (condition, StepError::retry_delay(&failure))
                 }
             };
-            self.waits = Some(condition);
+            self.job_blocker = Some(condition);
             self.write_status_if_due().await;
             tokio::time::sleep(wait).await;
         }
-        self.waits = None;
+        self.job_blocker = None;
         self.status.passed_over += 1;
     }
 
@@ -82,64 +85,70 @@ impl RuleLoop {
         cron_job: &str,
         run: &RunJob,
     ) -> Result<bool, StepError> {
-        let never = |why: String| StepError::Never(Refusal::new("ExpressionErrors", why));
-        let compiled = self.rule.as_ref().map_err(|why| never(why.clone()))?;
-        let variables = compiled.variables(&observation.spec).map_err(never)?;
+        let expression_error =
+            |why: String| StepError::Permanent(Refusal::new("ExpressionErrors", why));
+        let compiled = self
+            .compiled
+            .as_ref()
+            .map_err(|why| expression_error(why.clone()))?;
+        let variables = compiled
+            .variables(&observation.spec)
+            .map_err(expression_error)?;
         require_approval_policy(&self.context.client, &self.stored.metadata)
             .await
             .map_err(|error| match error {
                 // The Observation waits until there is a new rule.
-                StepError::Never(refusal) => StepError::Needs(refusal),
-                error @ (StepError::Needs(_) | StepError::Later(_) | StepError::Unwritten(_)) => {
-                    error
-                }
+                StepError::Permanent(refusal) => StepError::Blocked(refusal),
+                error @ (StepError::Blocked(_)
+                | StepError::Transient(_)
+                | StepError::StatusWrite(_)) => error,
             })?;
-        let home = self.stored.metadata.namespace.clone().unwrap_or_default();
+        let namespace = self.stored.metadata.namespace.clone().unwrap_or_default();
         let rule = self.stored.metadata.name.clone().unwrap_or_default();
-        let classify = |failure| classify_job_failure(failure, &home);
-        let remediator = remediator(&self.context, home.clone());
-        let found = remediator.batch("cronjobs", cron_job);
-        let template = match remediator.read(&found).await {
+        let classify = |failure| classify_job_failure(failure, &namespace);
+        let remediator = remediator(&self.context, namespace.clone());
+        let cron_job_ref = remediator.batch("cronjobs", cron_job);
+        let template = match remediator.read(&cron_job_ref).await {
             Err(failure) if failure.cause.code() == Some(404) => {
-                let why = format!("{} doesn't exist", found.title);
-                return Err(StepError::Needs(Refusal::new("TargetGone", why)));
+                let why = format!("{} doesn't exist", cron_job_ref.title);
+                return Err(StepError::Blocked(Refusal::new("TargetGone", why)));
             }
             read => read.map_err(classify)?,
         };
         let name = self.name_for(observation);
-        let about = observation.metadata.name.as_deref().unwrap_or_default();
-        let job =
-            jobs::job(&template, (&name, &rule, about), &variables).map_err(StepError::Needs)?;
+        let observation_name = observation.metadata.name.as_deref().unwrap_or_default();
+        let job = jobs::job(&template, (&name, &rule, observation_name), &variables)
+            .map_err(StepError::Blocked)?;
 
-        let most = usize::try_from(run.at_once).unwrap_or(usize::MAX);
-        let unfinished = match self.unfinished {
-            Some(count) if count < most => count,
+        let max_jobs = usize::try_from(run.at_once).unwrap_or(usize::MAX);
+        let unfinished = match self.unfinished_jobs {
+            Some(count) if count < max_jobs => count,
             _ => {
                 let completions = jobs::completions(&job);
                 let counting = remediator.unfinished(&rule, completions).await;
                 counting.map_err(classify)?
             }
         };
-        self.unfinished = Some(unfinished);
-        if unfinished >= most {
+        self.unfinished_jobs = Some(unfinished);
+        if unfinished >= max_jobs {
             let since = observation.metadata.creation_timestamp.as_ref();
             let since = since.map(|at| at.0.to_string()).unwrap_or_default();
             let why = format!("{unfinished} Jobs run; Observations wait since {since}");
-            return Err(StepError::Needs(Refusal::new(LIMIT, why)));
+            return Err(StepError::Blocked(Refusal::new(LIMIT_REACHED, why)));
         }
-        let owner = self.context.status_owner(&self.uid);
+        let owner = self.context.status_owner(&self.namespace_uid);
         if owner.is_none() {
             // Another core may start Jobs.
-            self.unfinished = None;
+            self.unfinished_jobs = None;
             return Ok(false);
         }
         match remediator.start(&name, &job).await {
-            Ok(()) => self.unfinished = Some(unfinished + 1),
+            Ok(()) => self.unfinished_jobs = Some(unfinished + 1),
             // By a core that has ended before it counted the Job.
             Err(failure) if is_already_exists(&failure) => {}
             Err(failure) => {
                 // The API server may have created the Job.
-                self.unfinished = None;
+                self.unfinished_jobs = None;
                 return Err(classify(failure));
             }
         }
@@ -154,21 +163,24 @@ fn is_already_exists(failure: &Failure) -> bool {
 }
 
 /// Returns how an Observation goes on after the API server has refused a call for its Job.
-fn classify_job_failure(failure: Failure, home: &str) -> StepError {
+fn classify_job_failure(failure: Failure, namespace: &str) -> StepError {
     let grant = || {
         rights::grant_yaml(
-            &format!("{} {} in namespace {home}", failure.verb, failure.object),
-            (home, ACCOUNT, None),
+            &format!(
+                "{} {} in namespace {namespace}",
+                failure.verb, failure.object
+            ),
+            (namespace, ACCOUNT, None),
             &format!("{ACCOUNT}-jobs"),
-            Some(home),
+            Some(namespace),
             "  - { apiGroups: [batch], resources: [cronjobs], verbs: [get] }\n  - { apiGroups: [batch], resources: [jobs], verbs: [create, list] }\n",
         )
     };
     if let Some(refusal) = missing_right(&failure, grant) {
-        return StepError::Needs(refusal);
+        return StepError::Blocked(refusal);
     }
     match failure.cause.code() {
-        Some(400 | 413 | 422) => StepError::Never(Refusal::new("Refused", failure.to_string())),
-        _ => StepError::Later(failure),
+        Some(400 | 413 | 422) => StepError::Permanent(Refusal::new("Refused", failure.to_string())),
+        _ => StepError::Transient(failure),
     }
 }
