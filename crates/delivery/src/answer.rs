@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-/// Longest time for which a receiver, such as Slack or PagerDuty, may postpone the next message. Overloaded ones
-/// ask for minutes.
+/// Longest time for which a receiver may postpone the next message. Overloaded ones ask for minutes.
 const MAX_RETRY_AFTER: Duration = Duration::from_hours(1);
 
 /// Time until the next message to a receiver that answers 410, Gone. It asks for no more of them, but somebody may
@@ -32,7 +31,7 @@ pub const fn verdict(status: u16) -> Verdict {
     }
 }
 
-/// Returns for how long a receiver's answer postpones the next message, if it does. `retry_after` is its `Retry-After`.
+/// Returns for how long a receiver's answer postpones the next message, if it does.
 #[must_use]
 pub fn postponed(status: u16, retry_after: Option<Duration>) -> Option<Duration> {
     if status == 410 {
@@ -42,8 +41,8 @@ pub fn postponed(status: u16, retry_after: Option<Duration>) -> Option<Duration>
     }
 }
 
-/// Returns how long to wait before the next message to a receiver after `failures` failures in a row: up to a
-/// minute, or as long as the receiver `retry_after` for, at most an hour.
+/// Returns how long to wait before the next message after `failures` in a row: up to a minute, or as long as the
+/// receiver asks, at most an hour.
 #[must_use]
 pub fn wait(failures: u32, retry_after: Option<Duration>) -> Duration {
     let backoff = match failures {
@@ -61,14 +60,9 @@ mod tests {
 
     #[test]
     fn retry_after_is_honoured_and_capped() {
-        let seconds = |failures, retry_after: u64| {
-            wait(
-                failures,
-                (retry_after > 0).then(|| Duration::from_secs(retry_after)),
-            )
-            .as_secs()
-        };
-        assert_eq!([1, 2, 3, 4, 99].map(|n| seconds(n, 0)), [1, 5, 30, 60, 60]);
+        let own = [1, 2, 3, 4, 99].map(|failures| wait(failures, None).as_secs());
+        assert_eq!(own, [1, 5, 30, 60, 60]);
+        let seconds = |failures, asked| wait(failures, Some(Duration::from_secs(asked))).as_secs();
         assert_eq!((seconds(1, 20), seconds(3, 20)), (20, 30));
         assert_eq!(seconds(1, u64::MAX), 3_600);
         assert_eq!(postponed(410, None), Some(GONE_DELAY));

@@ -4,9 +4,8 @@ use api::observation::Severity;
 
 use crate::{Item, outbox::MAX_MESSAGE_BYTES};
 
-/// Maximum number of Observations that a chat message shows: as many as fit on a screen. The others are only
-/// counted.
-const MAX_SHOWN: u64 = 10;
+/// A chat message shows as many Observations as fit on a screen. The others are only counted.
+const MAX_SHOWN: usize = 10;
 
 /// Number of Observations of each severity, the most severe first.
 pub type Counts = [u64; 5];
@@ -41,11 +40,10 @@ impl Digest {
     /// says how much has begun.
     pub(crate) fn add(&mut self, item: Item) {
         self.shown.push(item);
-        let is_long = self.len() > MAX_SHOWN;
+        let is_long = self.len() > MAX_SHOWN as u64;
         self.shown
             .sort_by_key(|item| (is_long && item.is_end(), item.spec.severity));
-        let max_shown = usize::try_from(MAX_SHOWN).unwrap_or(usize::MAX);
-        while self.shown.len() > max_shown || self.bytes() > MAX_MESSAGE_BYTES {
+        while self.shown.len() > MAX_SHOWN || self.bytes() > MAX_MESSAGE_BYTES {
             if !self.omit_last() {
                 break;
             }
@@ -71,7 +69,6 @@ impl Digest {
         true
     }
 
-    /// Adds the Observations of a later message to this message.
     pub(crate) fn merge(&mut self, later: Self) {
         for (sum, more) in self.others.iter_mut().zip(later.others) {
             *sum += more;

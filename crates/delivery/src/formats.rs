@@ -6,10 +6,7 @@
 
 use std::slice;
 
-use api::{
-    OBSERVATION_SCHEMA, ObservationSpec,
-    observation::{Resource, Severity},
-};
+use api::{OBSERVATION_SCHEMA, ObservationSpec, observation::Severity};
 use bytes::Bytes;
 use serde::Serialize;
 use serde_json::{Value, json, value::RawValue};
@@ -22,21 +19,22 @@ const MAX_TITLE: usize = 200;
 /// Names of the `details` that are the text of an Observation's title: the first one that it has.
 const TITLE_DETAILS: [&str; 3] = ["summary", "title", "message"];
 
-/// Maximum size of all `details` in a chat message, in bytes, and their maximum number. The message's Observations
-/// get equal parts.
-const DETAILS: (usize, usize) = (2_000, 40);
+/// Limits for all `details` in a chat message. The message's Observations get equal parts.
+const MAX_DETAIL_BYTES: usize = 2_000;
+const MAX_DETAIL_LINES: usize = 40;
 
-/// Maximum number of an Observation's links, and maximum length of all their URLs together, in bytes.
-const LINKS: (usize, usize) = (5, 3_000);
+/// Limits for all links of an Observation. Only their URLs count as bytes.
+const MAX_LINKS: usize = 5;
+const MAX_LINK_BYTES: usize = 3_000;
 
 /// Maximum length of a link's URL, in bytes, and of the text before its host.
 const MAX_URL: usize = 2_048;
 const MAX_LINK_NAME: usize = 60;
 
-/// Size that a message for Slack may have, in bytes: it refuses blocks with some 13,200 characters.
+/// Slack refuses blocks with some 13,200 characters.
 const MAX_SLACK_BYTES: usize = 12_000;
 
-/// Size that a message for Teams may have, in bytes. Teams confirms larger ones, and then loses some from 24 KB on.
+/// Teams confirms larger messages, and then loses some from 24 KB on.
 const MAX_TEAMS_BYTES: usize = 20 * 1_024;
 
 /// Invisible character that keeps the characters around it from being markup, and from being wrapped.
@@ -91,7 +89,8 @@ impl Entry {
         let observation = item.observation().ok().filter(|_| !style.is_plain);
         let spec = observation.map(|observation| observation.spec);
         let title = title(item, spec.as_ref());
-        let (mut bytes_left, mut lines_left) = (DETAILS.0 / count.max(1), DETAILS.1 / count.max(1));
+        let mut bytes_left = MAX_DETAIL_BYTES / count.max(1);
+        let mut lines_left = MAX_DETAIL_LINES / count.max(1);
         let max_line = bytes_left / 2;
         let mut entry = Self {
             links: spec.as_ref().map(links).unwrap_or_default(),
@@ -124,8 +123,7 @@ impl Entry {
     }
 }
 
-/// Creates the message for a chat that takes at most `max_bytes` bytes. A larger one shows fewer Observations, and at last
-/// no texts of senders.
+/// Creates a chat message of at most `max_bytes`. A larger one shows fewer Observations, and at last no texts of senders.
 fn shrink_to_fit(
     digest: &Digest,
     max_bytes: usize,
@@ -154,10 +152,9 @@ pub fn slack(digest: &Digest, style: Style<'_>) -> Value {
         for entry in entries {
             let lines = [slice::from_ref(&entry.title), &entry.lines].concat();
             blocks.push(section(lines.join("\n")));
-            let links = entry.links.iter();
-            let links = links
-                .map(|link| format!("<{}|{}>", link_url(&link.url), without_markup(&link.text)));
-            let links: Vec<_> = links.collect();
+            let to_markup =
+                |Link { text, url }: &Link| format!("<{}|{}>", link_url(url), without_markup(text));
+            let links: Vec<_> = entry.links.iter().map(to_markup).collect();
             texts.push(without_markup(&entry.title));
             texts.extend_from_slice(&links);
             if !links.is_empty() {
@@ -219,9 +216,7 @@ pub fn pager_duty(item: &Item, routing_key: &str, (incident, resolves): (&str, b
         Severity::Medium => "warning",
         Severity::Low | Severity::Info => "info",
     };
-    let affected_resource = spec
-        .as_ref()
-        .and_then(|spec| affected_resource(spec.resource.as_ref()));
+    let affected_resource = spec.as_ref().and_then(affected_resource);
     json!({
         "routing_key": routing_key,
         "event_action": if resolves { "resolve" } else { "trigger" },
@@ -239,23 +234,19 @@ pub fn pager_duty(item: &Item, routing_key: &str, (incident, resolves): (&str, b
 }
 
 /// Returns namespace and name of what an Observation is about, by which PagerDuty groups and routes events.
-fn affected_resource(resource: Option<&Resource>) -> Option<String> {
-    let Resource {
-        namespace, name, ..
-    } = resource?;
-    let parts = [namespace, name].into_iter().flatten();
-    let parts: Vec<&str> = parts.map(String::as_str).collect();
-    name.is_some().then(|| parts.join("/"))
+fn affected_resource(spec: &ObservationSpec) -> Option<String> {
+    let resource = spec.resource.as_ref()?;
+    let name = resource.name.as_ref()?;
+    let prefix = resource.namespace.as_ref().map(|it| format!("{it}/"));
+    Some(prefix.unwrap_or_default() + name)
 }
 
 /// Returns what happened and to what, in one line.
 #[must_use]
 pub fn title(item: &Item, spec: Option<&ObservationSpec>) -> String {
     let detail = |name: &&str| Some(one_line(spec?.details.get(*name)?.as_str()?));
-    let text = TITLE_DETAILS
-        .iter()
-        .filter_map(detail)
-        .find(|text| !text.is_empty());
+    let mut texts = TITLE_DETAILS.iter().filter_map(detail);
+    let text = texts.find(|text| !text.is_empty());
     let resource = spec.and_then(|spec| spec.resource.as_ref()?.name.as_deref());
     let resource = resource.map(one_line).filter(|name| !name.is_empty());
     let severity = if item.is_end() {
@@ -280,10 +271,8 @@ pub fn title(item: &Item, spec: Option<&ObservationSpec>) -> String {
     let suffix = truncate(&suffix, MAX_TITLE / 3);
     let text = text.or(resource).unwrap_or_default();
     let room = MAX_TITLE.saturating_sub(prefix.len() + suffix.len());
-    truncate(
-        &format!("{prefix}{}{suffix}", truncate(&text, room)),
-        MAX_TITLE,
-    )
+    let text = truncate(&text, room);
+    truncate(&format!("{prefix}{text}{suffix}"), MAX_TITLE)
 }
 
 /// Returns whether a text has a name as a whole word: `webhook` doesn't name the resource `web`.
@@ -315,17 +304,16 @@ fn links(spec: &ObservationSpec) -> Vec<Link> {
             url: url.to_owned(),
         })
     };
-    let mut bytes_left = LINKS.1;
+    let mut bytes_left = MAX_LINK_BYTES;
     let fits = |link: &Link| {
         let remaining = bytes_left.checked_sub(link.url.len());
         bytes_left = remaining.unwrap_or(bytes_left);
         remaining.is_some()
     };
     let links = spec.details.iter().filter_map(link);
-    links.filter(fits).take(LINKS.0).collect()
+    links.filter(fits).take(MAX_LINKS).collect()
 }
 
-/// Escapes `&`, `<` and `>` as Slack wants them in a text.
 fn escape_for_slack(text: &str) -> String {
     let text = text.replace('&', "&amp;").replace('<', "&lt;");
     text.replace('>', "&gt;")
@@ -333,9 +321,8 @@ fn escape_for_slack(text: &str) -> String {
 
 /// Returns a URL as it can stand in a link of Slack. Some chats make Markdown of it, where a parenthesis would end it.
 fn link_url(url: &str) -> String {
-    escape_for_slack(url)
-        .replace('(', "%28")
-        .replace(')', "%29")
+    let url = escape_for_slack(url);
+    url.replace('(', "%28").replace(')', "%29")
 }
 
 /// Returns a text that neither Slack nor a chat that reads Markdown takes for markup: nothing in it calls people or
@@ -356,17 +343,15 @@ fn one_line(text: &str) -> String {
 
 /// Returns how many Observations a message leaves out, by severity; `None` if it shows all.
 fn summarize_omitted(counts: &Counts) -> Option<String> {
-    let counts = SEVERITIES
-        .iter()
-        .zip(counts)
-        .filter(|(_, count)| **count > 0);
-    let counts: Vec<String> = counts
-        .map(|(severity, count)| format!("{count} {}", severity_label(*severity)))
+    let counts = SEVERITIES.into_iter().zip(*counts);
+    let parts: Vec<String> = counts
+        .filter(|(_, count)| *count > 0)
+        .map(|(severity, count)| format!("{count} {}", severity_label(severity)))
         .collect();
-    (!counts.is_empty()).then(|| format!("and {}", counts.join(", ")))
+    (!parts.is_empty()).then(|| format!("and {}", parts.join(", ")))
 }
 
-/// Cuts a text to `max_bytes` bytes. One that was cut ends in `…`.
+/// Cuts a text to `max_bytes`. One that was cut ends in `…`.
 fn truncate(text: &str, max_bytes: usize) -> String {
     if text.len() <= max_bytes {
         return text.to_owned();
@@ -426,6 +411,7 @@ fn cloud_event(item: &Item) -> serde_json::Result<CloudEvent<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sample_item;
 
     const STYLE: Style<'_> = Style {
         region: ONLY_REGION,
@@ -433,19 +419,7 @@ mod tests {
     };
 
     fn item(details: &Value) -> Item {
-        let object = json!({
-            "apiVersion": "zen.watcher.io/v1", "kind": "Observation",
-            "metadata": {
-                "namespace": "team", "name": "one", "uid": "u1",
-                "creationTimestamp": "2026-01-01T00:00:01Z",
-            },
-            "spec": {
-                "source": "test", "category": "operations", "severity": "high",
-                "eventType": "disk_full", "detectedAt": "2026-01-01T00:00:00Z",
-                "resource": { "name": "10.0.0.7:9100" }, "details": details,
-            },
-        });
-        Item::read(object.to_string().into()).unwrap()
+        sample_item(json!({ "/spec/details": details }))
     }
 
     fn digest(details: &Value, count: usize) -> Digest {
@@ -462,41 +436,27 @@ mod tests {
             item.spec.ended = ended;
             title(&item, Some(&item.observation().unwrap().spec))
         };
-        let full = || json!({ "title": "x", "summary": "DiskFull:\nless than 3 % left" });
-        for (title, expected) in [
-            (title_of(json!({}), None), "[high] disk_full: 10.0.0.7:9100"),
-            (
-                title_of(json!({}), Some(true)),
-                "[ok] disk_full: 10.0.0.7:9100",
-            ),
-            (
-                title_of(full(), None),
-                "[high] disk_full: DiskFull: less than 3 % left (10.0.0.7:9100)",
-            ),
-            (
-                title_of(full(), Some(false)),
-                "[high] DiskFull: less than 3 % left (10.0.0.7:9100)",
-            ),
-            (
-                title_of(full(), Some(true)),
-                "[ok] DiskFull: less than 3 % left (10.0.0.7:9100)",
-            ),
-            (
-                title_of(json!({ "message": "10.0.0.7:9100 is full" }), Some(true)),
-                "[ok] 10.0.0.7:9100 is full",
-            ),
-            (
-                title_of(json!({ "message": "110.0.0.7:9100 is full" }), Some(true)),
-                "[ok] 110.0.0.7:9100 is full (10.0.0.7:9100)",
-            ),
+        let full = json!({ "title": "x", "summary": "DiskFull:\nless than 3 % left" });
+        let text = "DiskFull: less than 3 % left (10.0.0.7:9100)";
+        for (details, ended, expected) in [
+            (&json!({}), None, "[high] disk_full: 10.0.0.7:9100"),
+            (&json!({}), Some(true), "[ok] disk_full: 10.0.0.7:9100"),
+            (&full, None, &format!("[high] disk_full: {text}")),
+            (&full, Some(false), &format!("[high] {text}")),
+            (&full, Some(true), &format!("[ok] {text}")),
         ] {
+            assert_eq!(title_of(details.clone(), ended), expected);
+        }
+        for (message, expected) in [
+            ("10.0.0.7:9100 is full", "[ok] 10.0.0.7:9100 is full"),
+            ("110.0.0.7:9100", "[ok] 110.0.0.7:9100 (10.0.0.7:9100)"),
+        ] {
+            let title = title_of(json!({ "message": message }), Some(true));
             assert_eq!(title, expected);
         }
         let long = title_of(json!({ "summary": "\u{e4}".repeat(500) }), None);
-        assert!(
-            long.len() <= MAX_TITLE && long.ends_with("… (10.0.0.7:9100)"),
-            "{long}"
-        );
+        assert!(long.len() <= MAX_TITLE, "{long}");
+        assert!(long.ends_with("… (10.0.0.7:9100)"), "{long}");
         let late = format!("{} 10.0.0.7:9100", "x".repeat(MAX_TITLE));
         let late = title_of(json!({ "summary": late }), None);
         assert!(late.ends_with("… (10.0.0.7:9100)"), "{late}");
@@ -515,10 +475,8 @@ mod tests {
         let message = slack(&digest, Style { region, ..STYLE });
         let link = "<https://a.test/x?a=1&amp;b=%282%29|runbook (a.test)>";
         let title = "[high] disk_full: Full (10.0.0.7:9100)";
-        assert_eq!(
-            message["text"],
-            format!("{title}\n{link}\nand 2 high, 7 info")
-        );
+        let text = format!("{title}\n{link}\nand 2 high, 7 info");
+        assert_eq!(message["text"], text);
         let lines = "left: 3\ntext: a b\n2026-01-01T00:00:00Z · eu · team/one";
         let blocks = &message["blocks"];
         assert_eq!(blocks[0]["text"]["text"], format!("{title}\n{lines}"));
@@ -546,10 +504,8 @@ mod tests {
         });
         let message = slack(&digest(&details, 1), STYLE);
         let blocks = message["blocks"].as_array().unwrap();
-        assert_eq!(
-            (blocks.len(), &blocks[0]["text"]["type"]),
-            (1, &json!("plain_text"))
-        );
+        assert_eq!(blocks.len(), 1);
+        assert_eq!(blocks[0]["text"]["type"], "plain_text");
         let text = message["text"].as_str().unwrap();
         for markup in ["<", "@e", "](", "][", "://", "www."] {
             assert!(!text.contains(markup), "{markup} in {text}");
@@ -575,11 +531,8 @@ mod tests {
                 (teams(&digest, STYLE), MAX_TEAMS_BYTES),
             ] {
                 let text = message.to_string();
-                assert!(
-                    text.len() <= max_bytes && text.contains("team/one"),
-                    "{}",
-                    text.len()
-                );
+                assert!(text.len() <= max_bytes, "{}", text.len());
+                assert!(text.contains("team/one"));
                 assert_eq!(text.contains("and "), count > 1, "the others are counted");
             }
         }
@@ -591,36 +544,24 @@ mod tests {
 
     #[test]
     fn plain_message_has_no_sender_text() {
-        let digest = digest(
-            &json!({ "summary": "sender's", "url": "https://a.test" }),
-            1,
-        );
-        let message = slack(
-            &digest,
-            Style {
-                is_plain: true,
-                ..STYLE
-            },
-        );
+        let details = json!({ "summary": "sender's", "url": "https://a.test" });
+        let is_plain = true;
+        let message = slack(&digest(&details, 1), Style { is_plain, ..STYLE });
         assert_eq!(message["text"], "[high] disk_full");
-        assert_eq!(
-            message["blocks"][0]["text"]["text"],
-            "[high] disk_full\nteam/one"
-        );
+        let block = &message["blocks"][0];
+        assert_eq!(block["text"]["text"], "[high] disk_full\nteam/one");
     }
 
     #[test]
     fn trigger_and_resolve_share_a_key() {
         let item = item(&json!({ "n": 1 }));
-        let event = |resolves| pager_duty(&item, "R0", ("key", resolves));
-        let (first, last) = (event(false), event(true));
-        assert_eq!(
-            [&first, &last].map(|it| &it["event_action"]),
-            ["trigger", "resolve"]
-        );
-        assert_eq!([&first, &last].map(|it| &it["dedup_key"]), ["key", "key"]);
-        assert_eq!(first["payload"]["severity"], "error");
-        assert_eq!(first["payload"]["source"], "10.0.0.7:9100");
+        for (resolves, action) in [(false, "trigger"), (true, "resolve")] {
+            let event = pager_duty(&item, "R0", ("key", resolves));
+            assert_eq!(event["event_action"], action);
+            assert_eq!(event["dedup_key"], "key");
+            assert_eq!(event["payload"]["severity"], "error");
+            assert_eq!(event["payload"]["source"], "10.0.0.7:9100");
+        }
     }
 
     #[test]

@@ -34,7 +34,6 @@ pub struct Item {
     pub body: Bytes,
 }
 
-/// Metadata of an Observation that is to be sent.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Metadata {
@@ -104,4 +103,25 @@ impl Item {
     const fn is_end(&self) -> bool {
         matches!(self.spec.ended, Some(true))
     }
+}
+
+/// Returns an Observation for tests. `changes` has other values for it, by their JSON pointers.
+#[cfg(test)]
+fn sample_item(changes: serde_json::Value) -> Item {
+    let mut object = serde_json::json!({
+        "apiVersion": "zen.watcher.io/v1", "kind": "Observation",
+        "metadata": {
+            "namespace": "team", "name": "one", "uid": "u1", "annotations": {},
+            "creationTimestamp": "2026-01-01T00:00:01Z",
+        },
+        "spec": {
+            "source": "test", "category": "operations", "severity": "high",
+            "eventType": "disk_full", "detectedAt": "2026-01-01T00:00:00Z",
+            "resource": { "name": "10.0.0.7:9100" }, "details": { "alertname": "Down" },
+        },
+    });
+    for (pointer, value) in changes.as_object().unwrap() {
+        *object.pointer_mut(pointer).unwrap() = value.clone();
+    }
+    Item::read(object.to_string().into()).unwrap()
 }

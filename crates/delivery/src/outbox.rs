@@ -1,5 +1,7 @@
 //! Keeps the queue of a Destination: decides which message is next, handles the receiver's answers, and tracks up
 //! to which Observation all are sent.
+//!
+//! A position is a point in the API server's sequence of changes, from which a restarted core can continue.
 
 use std::{
     collections::VecDeque,
@@ -57,27 +59,23 @@ pub struct Rejection {
 #[derive(Clone, Debug)]
 enum Entry<P> {
     Item(Box<Item>),
-    /// Entry that marks a position in the API server's sequence of changes. All Observations up to that position
-    /// are before this entry in the queue, so once these are sent, a restarted core can continue from there.
+    /// All Observations up to this position are before this entry in the queue.
     Position(P),
 }
 
-/// A message that is being sent to the Destination's receiver. Once the receiver has accepted it, every Observation
-/// up to `reached`, a position in the API server's sequence of changes, is sent. `None`: no such position lies
-/// within this message.
+/// A message that is being sent. Once the receiver has accepted it, every Observation up to `position` is sent.
 #[derive(Clone, Debug)]
 struct Message<P> {
     digest: Digest,
-    reached: Option<P>,
+    position: Option<P>,
 }
 
 /// Queue of a Destination: Observations that were read from the API server and that the receiver doesn't have yet.
-/// `P` is a position in the order of the API server, from which reading can continue.
+/// `P` is the type of positions.
 #[derive(Clone, Debug)]
 pub struct Outbox<P> {
     batching: Batching,
     queue: VecDeque<Entry<P>>,
-    /// Size of the Observations in `queue`, in bytes.
     queued_bytes: usize,
     /// Content of the next chat message.
     digest: Digest,
@@ -86,12 +84,11 @@ pub struct Outbox<P> {
     /// Observation, this one is skipped. Otherwise the Destination's settings are at fault, and both are sent
     /// again.
     suspect: Option<(Message<P>, String)>,
-    /// Number of Observations that are still sent one by one, since the receiver refused a message with all of
-    /// them.
+    /// Number of Observations that are still sent one by one, since the receiver refused them as a batch.
     left_to_send_singly: usize,
-    /// Number of Observations in the last message, if it failed. The next one has the same, so that the receiver
-    /// recognizes it.
+    /// Size of the last message, if it failed. The next one has the same Observations, so that the receiver knows it.
     retry_size: Option<usize>,
+    /// Position up to which all is sent, until [`Self::take_progress`] takes it.
     committed: Option<P>,
     /// Earliest time of the next chat message, or of the next batch.
     not_before: Option<Instant>,
@@ -127,14 +124,12 @@ impl<P: Clone> Outbox<P> {
         self.queued_bytes + self.digest.bytes() + sending
     }
 
-    /// Returns whether to read more Observations from the API server. `free_bytes` is how many bytes may still be kept for
-    /// any Destination.
+    /// Returns whether to read more Observations. `free_bytes` is how much all Destinations may still keep.
     #[must_use]
     pub fn has_room(&self, free_bytes: usize) -> bool {
         self.bytes() < free_bytes.min(MAX_QUEUE_BYTES)
     }
 
-    /// Adds an Observation to the queue of the Destination.
     pub fn put(&mut self, item: Item) {
         match self.batching {
             Batching::Digest(_) => self.digest.add(item),
@@ -145,8 +140,7 @@ impl<P: Clone> Outbox<P> {
         }
     }
 
-    /// Records that the queue now has all Observations up to `position` that this Destination is to get. `position` is a
-    /// point in the API server's sequence of changes, from which reading can continue.
+    /// Records that the queue now has all Observations up to `position` that this Destination is to get.
     pub fn mark_position(&mut self, position: P) {
         if matches!(self.queue.back(), Some(Entry::Position(_))) {
             self.queue.pop_back();
@@ -155,8 +149,7 @@ impl<P: Clone> Outbox<P> {
         self.commit_if_idle();
     }
 
-    /// Returns how far the Destination has got its Observations, if that has changed since the last call. The
-    /// result is a point in the API server's sequence of changes, from which a restarted core can continue.
+    /// Returns the position up to which all Observations are sent, if that has changed since the last call.
     pub const fn take_progress(&mut self) -> Option<P> {
         self.committed.take()
     }
@@ -174,11 +167,8 @@ impl<P: Clone> Outbox<P> {
     }
 
     fn is_empty(&self) -> bool {
-        self.digest.is_empty()
-            && !self
-                .queue
-                .iter()
-                .any(|entry| matches!(entry, Entry::Item(_)))
+        let is_item = |entry: &Entry<P>| matches!(entry, Entry::Item(_));
+        self.digest.is_empty() && !self.queue.iter().any(is_item)
     }
 
     #[must_use]
@@ -210,7 +200,7 @@ impl<P: Clone> Outbox<P> {
         let message = match self.batching {
             Batching::Digest(_) => Message {
                 digest: mem::take(&mut self.digest),
-                reached: self.take_last_position(),
+                position: self.take_last_position(),
             },
             Batching::Each(_) if self.left_to_send_singly > 0 => self.take_message(1),
             Batching::Each(max_items) => self.take_message(self.retry_size.unwrap_or(max_items)),
@@ -220,8 +210,8 @@ impl<P: Clone> Outbox<P> {
         Some(digest)
     }
 
-    /// Processes the result of the message that is being sent. `answer` is the receiver's text, and `retry_after` how
-    /// long it asks to wait. Returns the Observation that is skipped because of this result, if any.
+    /// Processes the result of the message that is being sent; `answer` is the receiver's text. Returns the
+    /// Observation that is skipped because of this result, if any.
     pub fn on_answer(
         &mut self,
         now: Instant,
@@ -242,13 +232,9 @@ impl<P: Clone> Outbox<P> {
                 };
                 self.left_to_send_singly = self.left_to_send_singly.saturating_sub(count);
                 let suspect = self.suspect.take();
-                let suspect_position = suspect
-                    .as_ref()
-                    .and_then(|(message, _)| message.reached.clone());
-                self.committed = message
-                    .reached
-                    .or(suspect_position)
-                    .or_else(|| self.committed.take());
+                let suspect_position = suspect.as_ref().and_then(|(it, _)| it.position.clone());
+                let position = message.position.or(suspect_position);
+                self.committed = position.or_else(|| self.committed.take());
                 self.commit_if_idle();
                 let (refused, answer) = suspect?;
                 let title = refused.digest.shown.first()?.title();
@@ -279,15 +265,13 @@ impl<P: Clone> Outbox<P> {
         self.retry_at = Some(now + wait(self.failures, retry_after));
     }
 
-    /// Takes up to `most` Observations from the queue for the next message. The result also has the point in the
-    /// API server's sequence of changes from which a restarted core can continue once the receiver has this
-    /// message.
+    /// Takes up to `max_items` Observations from the queue, with the last position that they reach.
     fn take_message(&mut self, max_items: usize) -> Message<P> {
         let mut digest = Digest::default();
-        let (mut bytes, mut last_position) = (0, None);
+        let (mut bytes, mut position) = (0, None);
         while let Some(entry) = self.queue.pop_front() {
             match entry {
-                Entry::Position(position) => last_position = Some(position),
+                Entry::Position(reached) => position = Some(reached),
                 Entry::Item(item) => {
                     bytes += item.body.len();
                     let is_full = digest.shown.len() >= max_items || bytes > MAX_MESSAGE_BYTES;
@@ -300,14 +284,12 @@ impl<P: Clone> Outbox<P> {
                 }
             }
         }
-        Message {
-            digest,
-            reached: last_position,
-        }
+        Message { digest, position }
     }
 
+    /// Returns a message that wasn't accepted to the front of the queue, or merges it into the next chat message.
     fn put_back(&mut self, message: Message<P>) {
-        if let Some(position) = message.reached {
+        if let Some(position) = message.position {
             self.queue.push_front(Entry::Position(position));
         }
         if matches!(self.batching, Batching::Digest(_)) {
@@ -321,23 +303,17 @@ impl<P: Clone> Outbox<P> {
         }
     }
 
-    /// Empties the queue if its last entry is a `Entry::Position`, a mark that names a point in the API server's
-    /// sequence of changes, and returns this point. Otherwise returns `None` and changes nothing.
+    /// Empties the queue if its last entry is a position, and returns that.
     fn take_last_position(&mut self) -> Option<P> {
-        match self.queue.pop_back()? {
-            Entry::Position(position) => {
-                self.queue.clear();
-                Some(position)
-            }
-            entry @ Entry::Item(_) => {
-                self.queue.push_back(entry);
-                None
-            }
-        }
+        let Entry::Position(position) = self.queue.back()? else {
+            return None;
+        };
+        let position = position.clone();
+        self.queue.clear();
+        Some(position)
     }
 
-    /// If every Observation in the queue is sent, records the last position in the API server's sequence of changes
-    /// that the queue has marked. The method `take_progress` then returns it, and a restarted core can continue from there.
+    /// Commits the last position in the queue, if every Observation is sent.
     fn commit_if_idle(&mut self) {
         if self.is_empty()
             && self.in_flight.is_none()

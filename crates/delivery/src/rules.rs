@@ -5,11 +5,10 @@ use cel::{Budget, DEPTH, Inputs, Program, Scope, Value, Variable};
 
 use crate::Item;
 
-/// Maximum number of JSON values of an Observation that a Destination's CEL expressions can read. Its `details`
-/// have at most 64 KiB.
+/// Maximum number of JSON values of an Observation that expressions can read. Its `details` have at most 64 KiB.
 const MAX_VALUES: usize = 100_000;
 
-/// Largest Observation that is sent to a Destination, in bytes. Gateways send for the cores, and take up to 1 MiB.
+/// Gateways send for the cores, and take up to 1 MiB.
 const MAX_ITEM_BYTES: usize = 900 * 1_024;
 
 /// Number of Destinations after which an event isn't sent on: one of them leads back to an Ingestor, and the event
@@ -108,15 +107,12 @@ impl Rules {
     #[must_use]
     pub fn body(&self, item: &Item) -> Option<Result<String, String>> {
         let value = evaluate(self.body.as_ref()?, item);
-        Some(value.and_then(|value| {
-            let json = cel::to_json(&value, &mut Budget::for_output());
-            json.map(|json| json.to_string())
-                .map_err(|fault| fault.to_string())
-        }))
+        let to_json = |value| cel::to_json(&value, &mut Budget::for_output());
+        let json = value.and_then(|value| to_json(value).map_err(|fault| fault.to_string()));
+        Some(json.map(|json| json.to_string()))
     }
 
-    /// Returns whether an Observation closes an incident in PagerDuty. False if the Destination's expression for
-    /// that fails.
+    /// Returns whether an Observation closes an incident in PagerDuty. False if the expression `resolveIf` fails.
     #[must_use]
     pub fn resolves(&self, item: &Item) -> bool {
         match &self.resolve_if {
@@ -149,7 +145,6 @@ impl Rules {
     }
 }
 
-/// Evaluates an expression over an Observation.
 fn evaluate(program: &Program, item: &Item) -> Result<Value, String> {
     let observation = item.observation();
     let observation = observation.map_err(|error| format!("it can't be read: {error}"))?;
@@ -180,25 +175,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    fn item(severity: &str, event_type: &str, change: serde_json::Value) -> Item {
-        let mut object = json!({
-            "apiVersion": "zen.watcher.io/v1", "kind": "Observation",
-            "metadata": { "namespace": "team", "name": "one" },
-            "spec": {
-                "source": "alertmanager", "category": "operations", "severity": severity,
-                "eventType": event_type, "detectedAt": "2026-01-01T00:00:00Z",
-                "resource": { "name": "shop" }, "details": { "alertname": "Down" },
-            },
-        });
-        for (field, value) in change.as_object().into_iter().flatten() {
-            *object.pointer_mut(field).unwrap() = value.clone();
-        }
-        Item::read(object.to_string().into()).unwrap()
-    }
+    use crate::sample_item;
 
     fn observation(severity: &str, event_type: &str) -> Item {
-        item(severity, event_type, json!({}))
+        sample_item(json!({ "/spec/severity": severity, "/spec/eventType": event_type }))
     }
 
     fn rules(spec: serde_json::Value) -> Result<Rules, (&'static str, cel::SyntaxError)> {
@@ -220,18 +200,13 @@ mod tests {
         let resolved = observation("info", "alert_resolved");
         assert_eq!(rules.choose(&firing), (Choice::Send, None));
         assert_eq!(rules.choose(&resolved), (Choice::Send, None));
-        assert_eq!(
-            rules.choose(&observation("high", "alert_firing")),
-            (Choice::Skip, None)
-        );
-        assert_eq!(
-            [&firing, &resolved].map(|one| rules.resolves(one)),
-            [false, true]
-        );
-        assert_eq!(rules.incident(&firing), "Down/shop");
-        assert_eq!(rules.incident(&resolved), "Down/shop");
+        let minor = observation("high", "alert_firing");
+        assert_eq!(rules.choose(&minor), (Choice::Skip, None));
+        assert!(!rules.resolves(&firing) && rules.resolves(&resolved));
+        assert_eq!(rules.incident(&firing), "Down/10.0.0.7:9100");
+        assert_eq!(rules.incident(&resolved), "Down/10.0.0.7:9100");
         let details = json!({ "/spec/details": { "fingerprint": "f1" } });
-        assert_eq!(rules.incident(&item("info", "x", details)), "f1");
+        assert_eq!(rules.incident(&sample_item(details)), "f1");
     }
 
     #[test]
@@ -240,8 +215,8 @@ mod tests {
             let rules = rules(json!({ "pagerDuty": pager })).unwrap();
             let incident = |event_type| {
                 let name = has_resource.then_some("shop");
-                let resource = json!({ "/spec/resource": { "name": name } });
-                rules.incident(&item("high", event_type, resource))
+                let changes = json!({ "/spec/resource/name": name, "/spec/eventType": event_type });
+                rules.incident(&sample_item(changes))
             };
             incident("alert_firing") == incident("alert_resolved")
         };
@@ -256,19 +231,17 @@ mod tests {
     #[test]
     fn a_mistake_in_an_expression_hides_no_alert() {
         let webhook = |when: &str| json!({ "webhook": { "url": "https://a.test" }, "when": when });
-        let chosen = |when: &str| {
-            let chosen = rules(webhook(when))
-                .unwrap()
-                .choose(&observation("info", "x"));
-            (chosen.0 == Choice::Send, chosen.1.is_some())
-        };
-        assert_eq!(chosen("event.eventType == 'x'"), (true, false));
-        assert_eq!(
-            chosen("event.detectedAt < timestamp('2026-01-01T00:00:00Z')"),
-            (false, false)
-        );
-        assert_eq!(chosen("event.details.missing == 1"), (true, true));
-        assert_eq!(chosen("'text'"), (true, true));
+        let before_2026 = "event.detectedAt < timestamp('2026-01-01T00:00:00Z')";
+        for (when, expected, is_mistake) in [
+            ("event.eventType == 'x'", Choice::Send, false),
+            (before_2026, Choice::Skip, false),
+            ("event.details.missing == 1", Choice::Send, true),
+            ("'text'", Choice::Send, true),
+        ] {
+            let rules = rules(webhook(when)).unwrap();
+            let (choice, mistake) = rules.choose(&observation("info", "x"));
+            assert_eq!((choice, mistake.is_some()), (expected, is_mistake));
+        }
         assert_eq!(rules(webhook("event.")).unwrap_err().0, "when");
     }
 
@@ -297,8 +270,7 @@ mod tests {
         let sent = observation("info", "x");
         assert_eq!(rules.body(&sent).unwrap().unwrap(), r#"{"text":"Down"}"#);
         assert_eq!(rules.choose(&sent), (Choice::Send, None));
-        let round =
-            json!({ "/metadata": { "name": "one", "annotations": { "zen.io/hops": "3" } } });
+        let round = json!({ "/metadata/annotations": { "zen.io/hops": "3" } });
         let large = json!({ "/spec/details": { "alertname": "x".repeat(MAX_ITEM_BYTES) } });
         let without = json!({ "/spec/details": { "other": 1 } });
         for (change, why, is_mistake) in [
@@ -306,11 +278,9 @@ mod tests {
             (large, "larger", false),
             (without, "alertname", true),
         ] {
-            let (choice, mistake) = rules.choose(&item("info", "x", change));
-            assert!(
-                matches!(choice, Choice::Refuse(it) if it.contains(why)),
-                "{why}"
-            );
+            let (choice, mistake) = rules.choose(&sample_item(change));
+            let is_refused = matches!(choice, Choice::Refuse(it) if it.contains(why));
+            assert!(is_refused, "{why}");
             assert_eq!(mistake.is_some(), is_mistake);
         }
     }

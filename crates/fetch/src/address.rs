@@ -96,16 +96,16 @@ pub(crate) fn is_in(address: IpAddr, networks: &[IpNet]) -> bool {
     networks.iter().any(contains)
 }
 
+/// Returns the name of the first range in `ranges` whose network `contains` accepts.
 fn range_name<N>(
-    table: &[(N, &'static str)],
+    ranges: &[(N, &'static str)],
     contains: impl Fn(&N) -> bool,
 ) -> Option<&'static str> {
-    let mut ranges = table.iter();
-    ranges
-        .find(|(network, _)| contains(network))
-        .map(|(_, name)| *name)
+    let range = ranges.iter().find(|(network, _)| contains(network));
+    range.map(|(_, name)| *name)
 }
 
+/// Returns the IPv4 address inside an IPv4-mapped or NAT64 address, and any other address as it is.
 fn to_canonical(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V6(v6) if NAT64.contains(&v6) => {
@@ -120,125 +120,60 @@ fn to_canonical(address: IpAddr) -> IpAddr {
 mod tests {
     use super::*;
 
+    /// Asserts the range of addresses, which are separated by spaces. `None`: they are public.
+    fn assert_range(range: Option<&str>, addresses: &str) {
+        for text in addresses.split(' ') {
+            assert_eq!(check(text.parse().unwrap(), &[]).err(), range, "{text}");
+        }
+    }
+
     #[test]
-    #[expect(clippy::too_many_lines, reason = "a table, a row per range")]
-    fn only_public_addresses_are_allowed() {
-        for (range, addresses) in [
-            (
-                None,
-                &[
-                    "1.1.1.1",
-                    "9.255.255.255",
-                    "11.0.0.0",
-                    "34.118.223.255",
-                    "34.118.240.0",
-                    "100.63.255.255",
-                    "100.128.0.0",
-                    "126.0.0.1",
-                    "128.0.0.0",
-                    "169.253.255.255",
-                    "169.255.0.0",
-                    "172.15.255.255",
-                    "172.32.0.0",
-                    "192.0.1.0",
-                    "192.167.0.1",
-                    "192.169.0.0",
-                    "198.17.255.255",
-                    "198.20.0.0",
-                    "223.255.255.255",
-                    "2606:4700::1111",
-                    "2a00:1450::1",
-                    "::ffff:1.1.1.1",
-                    "64:ff9b::101:101",
-                    "2001:200::1",
-                ][..],
-            ),
-            (
-                Some(PRIVATE),
-                &[
-                    "10.0.0.0",
-                    "10.255.255.255",
-                    "34.118.224.1",
-                    "34.118.239.255",
-                    "172.16.0.1",
-                    "172.31.255.255",
-                    "192.168.0.1",
-                    "::ffff:10.0.0.1",
-                    "64:ff9b::10.0.0.1",
-                    "64:ff9b::192.168.1.1",
-                ],
-            ),
-            (
-                Some(LOOPBACK),
-                &[
-                    "127.0.0.1",
-                    "127.255.255.255",
-                    "::1",
-                    "::ffff:127.0.0.1",
-                    "64:ff9b::7f00:1",
-                ],
-            ),
-            (
-                Some(LINK_LOCAL),
-                &[
-                    "169.254.0.1",
-                    "169.254.169.254",
-                    "fe80::1",
-                    "febf::1",
-                    "::ffff:169.254.169.254",
-                    "64:ff9b::169.254.169.254",
-                ],
-            ),
-            (Some(UNIQUE_LOCAL), &["fc00::1", "fd00:ec2::254", "fdff::1"]),
-            (
-                Some(SHARED),
-                &["100.64.0.0", "100.100.100.200", "100.127.255.255"],
-            ),
-            (
-                Some(MULTICAST),
-                &["224.0.0.1", "239.255.255.255", "ff02::1"],
-            ),
-            (
-                Some(UNSPECIFIED),
-                &["0.0.0.0", "0.1.2.3", "::", "::ffff:0.0.0.0", "64:ff9b::"],
-            ),
-            (
-                Some(DOCUMENTED),
-                &[
-                    "192.0.2.1",
-                    "198.51.100.1",
-                    "203.0.113.1",
-                    "2001:db8::1",
-                    "3fff::1",
-                ],
-            ),
-            (
-                Some(RESERVED),
-                &[
-                    "168.63.129.16",
-                    "192.0.0.192",
-                    "192.88.99.1",
-                    "198.18.0.1",
-                    "198.19.255.255",
-                    "240.0.0.1",
-                    "255.255.255.255",
-                    "::10.0.0.1",
-                    "::2",
-                    "64:ff9b:1::1",
-                    "100::1",
-                    "2001::1",
-                    "2001:1::1",
-                    "2002:a00:1::",
-                    "5f00::1",
-                    "fec0::1",
-                    "4000::1",
-                ],
-            ),
+    fn neighbours_of_special_ranges_are_public() {
+        for addresses in [
+            "1.1.1.1 ::ffff:1.1.1.1 64:ff9b::101:101",
+            "9.255.255.255 11.0.0.0",
+            "34.118.223.255 34.118.240.0",
+            "100.63.255.255 100.128.0.0",
+            "126.0.0.1 128.0.0.0",
+            "169.253.255.255 169.255.0.0",
+            "172.15.255.255 172.32.0.0",
+            "192.0.1.0 192.167.0.1 192.169.0.0",
+            "198.17.255.255 198.20.0.0",
+            "223.255.255.255",
+            "2001:200::1 2606:4700::1111 2a00:1450::1",
         ] {
-            for text in addresses {
-                let address: IpAddr = text.parse().unwrap();
-                assert_eq!(check(address, &[]).err(), range, "{text}");
-            }
+            assert_range(None, addresses);
+        }
+    }
+
+    #[test]
+    fn special_ranges_are_refused() {
+        for (range, addresses) in [
+            (PRIVATE, "10.0.0.0 10.255.255.255"),
+            (PRIVATE, "::ffff:10.0.0.1 64:ff9b::10.0.0.1"),
+            (PRIVATE, "34.118.224.1 34.118.239.255"),
+            (PRIVATE, "172.16.0.1 172.31.255.255"),
+            (PRIVATE, "192.168.0.1 64:ff9b::192.168.1.1"),
+            (LOOPBACK, "127.0.0.1 127.255.255.255"),
+            (LOOPBACK, "::1 ::ffff:127.0.0.1 64:ff9b::7f00:1"),
+            (LINK_LOCAL, "169.254.0.1 169.254.169.254"),
+            (LINK_LOCAL, "::ffff:169.254.169.254"),
+            (LINK_LOCAL, "64:ff9b::169.254.169.254"),
+            (LINK_LOCAL, "fe80::1 febf::1"),
+            (UNIQUE_LOCAL, "fc00::1 fd00:ec2::254 fdff::1"),
+            (SHARED, "100.64.0.0 100.100.100.200 100.127.255.255"),
+            (MULTICAST, "224.0.0.1 239.255.255.255 ff02::1"),
+            (UNSPECIFIED, "0.0.0.0 0.1.2.3 :: ::ffff:0.0.0.0 64:ff9b::"),
+            (DOCUMENTED, "192.0.2.1 198.51.100.1 203.0.113.1"),
+            (DOCUMENTED, "2001:db8::1 3fff::1"),
+            (RESERVED, "168.63.129.16 192.0.0.192 192.88.99.1"),
+            (RESERVED, "198.18.0.1 198.19.255.255"),
+            (RESERVED, "240.0.0.1 255.255.255.255"),
+            (RESERVED, "::10.0.0.1 ::2 64:ff9b:1::1 100::1"),
+            (RESERVED, "2001::1 2001:1::1 2002:a00:1::"),
+            (RESERVED, "4000::1 5f00::1 fec0::1"),
+        ] {
+            assert_range(Some(range), addresses);
         }
     }
 

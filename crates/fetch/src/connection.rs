@@ -14,7 +14,6 @@ use tokio_util::either::Either;
 
 use crate::Error;
 
-/// Maximum size of a response's header, in bytes.
 const MAX_HEADER_BYTES: usize = 64 * 1_024;
 
 pub(crate) type Socket = Either<TcpStream, TlsStream<TcpStream>>;
@@ -83,16 +82,13 @@ impl Connection {
                 Ok(Response::from_parts(head, Bytes::new()))
             }
             Err(error) if error.is::<LengthLimitError>() => Err(Error::TooLarge { host, limit }),
-            Err(error) => Err(match error.downcast::<hyper::Error>() {
-                Ok(source) => Error::Http {
-                    host,
-                    source: *source,
-                },
-                Err(other) => Error::Connect {
-                    host,
-                    source: io::Error::other(other),
-                },
-            }),
+            Err(error) => match error.downcast().map(|source| *source) {
+                Ok(source) => Err(Error::Http { host, source }),
+                Err(other) => {
+                    let source = io::Error::other(other);
+                    Err(Error::Connect { host, source })
+                }
+            },
         }
     }
 }

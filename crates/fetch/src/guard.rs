@@ -26,14 +26,13 @@ use crate::{
     trust::Trust,
 };
 
-/// Maximum number of redirects that one request follows. Each must lead to the same host.
+/// Each redirect must lead to the same host.
 const MAX_REDIRECTS: usize = 3;
 
 /// Maximum number of a host's IP addresses to which a connection is tried.
 const MAX_ADDRESSES: usize = 4;
 
-/// Maximum time for a connection to one of a host's IP addresses. It is short, so that the next address still has
-/// time.
+/// Holds for one of a host's IP addresses. It is short, so that the next address still has time.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// HTTP client for URLs that users or senders name. It reaches only public addresses and the networks that an
@@ -84,7 +83,8 @@ impl Guard {
         let host = Target::parse_https(url)?.host;
         let mut request = Request::new(Full::default());
         *request.uri_mut() = url.parse().map_err(|_broken| Error::Url("can't be read"))?;
-        let response = self.send(request, bounds).await?;
+        let keep_alive = &mut KeepAlive::default();
+        let response = self.send_within(request, bounds, &[], keep_alive).await?;
         if response.status() != http::StatusCode::OK {
             let status = response.status().as_u16();
             return Err(Error::Status { host, status });
@@ -92,23 +92,8 @@ impl Guard {
         Ok(response.into_body())
     }
 
-    /// Sends a request to its URL and reads the whole response. For `GET`, redirects within the host are followed.
-    /// For other methods, a redirect is returned as the response.
-    ///
-    /// # Errors
-    /// The URL may not be requested, or there is no response within the `bounds`.
-    pub async fn send(
-        &self,
-        request: Request<Full<Bytes>>,
-        bounds: Bounds,
-    ) -> Result<Response<Bytes>, Error> {
-        let target = Target::parse_https(&request.uri().to_string())?;
-        let keep_alive = &mut KeepAlive::default();
-        self.send_with_timeout(request, target, bounds, &[], keep_alive)
-            .await
-    }
-
-    /// Sends a request like [`Guard::send`], but also allows these `networks`, and plain http to them.
+    /// Sends a request and reads the whole response. Beside public addresses it allows these `networks`, and plain
+    /// http to them. For `GET`, redirects within the host are followed. For other methods, a redirect is returned.
     ///
     /// # Errors
     /// The URL may not be requested, or there is no response within the `bounds`.
@@ -120,18 +105,6 @@ impl Guard {
         keep_alive: &mut KeepAlive,
     ) -> Result<Response<Bytes>, Error> {
         let target = Target::parse(&request.uri().to_string())?;
-        self.send_with_timeout(request, target, bounds, networks, keep_alive)
-            .await
-    }
-
-    async fn send_with_timeout(
-        &self,
-        request: Request<Full<Bytes>>,
-        target: Target,
-        bounds: Bounds,
-        networks: &[IpNet],
-        keep_alive: &mut KeepAlive,
-    ) -> Result<Response<Bytes>, Error> {
         let host = target.host.clone();
         let time = bounds.time;
         let sending = self.follow_redirects(request, target, bounds, networks, keep_alive);
@@ -181,10 +154,8 @@ impl Guard {
             source,
         };
         let mut outgoing = request.clone();
-        *outgoing.uri_mut() = target
-            .path
-            .parse::<Uri>()
-            .map_err(|_broken| Error::Url("can't be read"))?;
+        let path = target.path.parse::<Uri>();
+        *outgoing.uri_mut() = path.map_err(|_broken| Error::Url("can't be read"))?;
         let authority = HeaderValue::from_str(&target.authority());
         let authority = authority.map_err(|_broken| Error::Url("has no valid host"))?;
         let headers = outgoing.headers_mut();
@@ -235,11 +206,8 @@ impl Guard {
         let name = ServerName::try_from(target.host.clone());
         let name = name.map_err(|_broken| Error::Url("has no valid host"))?;
         let connector = TlsConnector::from(self.0.trust.config().await?);
-        let stream = connector
-            .connect(name, stream)
-            .await
-            .map_err(connect_error)?;
-        Ok(Socket::Right(stream))
+        let handshake = connector.connect(name, stream).await;
+        handshake.map(Socket::Right).map_err(connect_error)
     }
 
     /// Resolves the host of a URL, and returns the IP addresses to which requests may go.
@@ -248,22 +216,15 @@ impl Guard {
         target: &Target,
         networks: &[IpNet],
     ) -> Result<Vec<SocketAddr>, Error> {
-        let host = || target.host.clone();
-        let options = &self.0.options;
-        let addresses = options.resolver.resolve(&target.host, target.port).await;
-        let mut addresses = addresses.map_err(|source| Error::Resolve {
-            host: host(),
-            source,
-        })?;
+        let (host, options) = (target.host.clone(), &self.0.options);
+        let mut addresses = match options.resolver.resolve(&host, target.port).await {
+            Ok(addresses) => addresses,
+            Err(source) => return Err(Error::Resolve { host, source }),
+        };
         // Whatever networks are open.
-        if addresses
-            .iter()
-            .any(|address| METADATA.contains(&address.ip()))
-        {
-            return Err(Error::Refused {
-                host: host(),
-                range: "a link-local",
-            });
+        if addresses.iter().any(|it| METADATA.contains(&it.ip())) {
+            let range = "a link-local";
+            return Err(Error::Refused { host, range });
         }
         if target.is_http {
             addresses.retain(|address| address::is_in(address.ip(), networks));
@@ -282,10 +243,7 @@ impl Guard {
             checked.is_ok()
         });
         match refused_range {
-            Some(range) if addresses.is_empty() => Err(Error::Refused {
-                host: host(),
-                range,
-            }),
+            Some(range) if addresses.is_empty() => Err(Error::Refused { host, range }),
             _ => Ok(addresses),
         }
     }

@@ -29,8 +29,7 @@ pub use guard::Guard;
 pub struct Options {
     /// Networks that requests may reach although they aren't part of the public internet.
     pub allowed: Vec<IpNet>,
-    /// PEM file with CA certificates that are trusted in addition to those of the machine. It is read again when it
-    /// changes.
+    /// PEM file with CA certificates that are trusted beside those of the machine. It is read again when it changes.
     pub ca: Option<PathBuf>,
     pub resolver: Arc<dyn Resolve>,
 }
@@ -54,7 +53,6 @@ pub trait Resolve: Send + Sync + fmt::Debug + 'static {
     ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>>;
 }
 
-/// DNS resolver of the machine.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SystemResolver;
 
@@ -97,11 +95,7 @@ pub enum Error {
     #[error("the URL {0}")]
     Url(&'static str),
     #[error("the name {host} can't be resolved")]
-    Resolve {
-        host: String,
-        #[source]
-        source: io::Error,
-    },
+    Resolve { host: String, source: io::Error },
     /// None of the host's IP addresses may be requested.
     #[error(
         "{host} has {range} address; an operator can allow its network with the gateway's setting fetch-allow"
@@ -112,20 +106,12 @@ pub enum Error {
         range: &'static str,
     },
     #[error("{host} can't be connected to")]
-    Connect {
-        host: String,
-        #[source]
-        source: io::Error,
-    },
+    Connect { host: String, source: io::Error },
     /// The CA certificates of this machine, or those of the configured file, can't be used.
     #[error("no certificate to trust: {0}")]
     Trust(String),
     #[error("the request to {host} broke off")]
-    Http {
-        host: String,
-        #[source]
-        source: hyper::Error,
-    },
+    Http { host: String, source: hyper::Error },
     #[error("{host} answered {status}")]
     Status { host: String, status: u16 },
     #[error("{host} redirects to another host, or too often")]

@@ -46,7 +46,7 @@ impl RequestSlots {
     pub(crate) async fn acquire(&self, host: &str) -> Result<RequestSlot, AcquireError> {
         let host_slots = {
             let mut hosts = self.hosts.lock();
-            // Hosts that nobody asks any more: only the map still has their places.
+            // Forgets the hosts that nobody asks any more: only the map still has their semaphores.
             hosts.retain(|_, slots| Arc::strong_count(slots) > 1);
             let slots = hosts.entry(host.to_owned());
             Arc::clone(slots.or_insert_with(|| Arc::new(Semaphore::new(self.max_per_host))))
@@ -67,23 +67,18 @@ mod tests {
     #[tokio::test]
     async fn one_host_leaves_room_for_others() {
         let slots = RequestSlots::default();
+        let try_acquire = |host: &str| slots.acquire(host).now_or_never().map(Result::unwrap);
         let mut held = Vec::new();
         for _ in 0..MAX_PER_HOST {
-            held.push(slots.acquire("a").now_or_never().unwrap().unwrap());
+            held.push(try_acquire("a").unwrap());
         }
-        assert!(slots.acquire("a").now_or_never().is_none());
+        assert!(try_acquire("a").is_none());
         for host in MAX_PER_HOST..MAX_TOTAL {
-            held.push(
-                slots
-                    .acquire(&host.to_string())
-                    .now_or_never()
-                    .unwrap()
-                    .unwrap(),
-            );
+            held.push(try_acquire(&host.to_string()).unwrap());
         }
-        assert!(slots.acquire("b").now_or_never().is_none());
+        assert!(try_acquire("b").is_none());
         drop(held);
-        drop(slots.acquire("a").now_or_never().unwrap().unwrap());
+        drop(try_acquire("a").unwrap());
         assert_eq!(slots.hosts.lock().len(), 1, "hosts are forgotten");
     }
 }

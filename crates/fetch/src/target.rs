@@ -4,13 +4,12 @@ use http::Uri;
 
 use crate::Error;
 
-/// Maximum length of a URL in bytes. Browsers and load balancers have the same limit.
+/// Browsers and load balancers have the same limit.
 const MAX_URL_BYTES: usize = 2_048;
 
 /// Parsed URL to which a request should go.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
-    /// True if the URL begins with `http://` instead of `https://`.
     pub(crate) is_http: bool,
     /// Host name or IP address in the URL, in lower case and without brackets.
     pub(crate) host: String,
@@ -20,7 +19,6 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// Parses a URL that must begin with `https://`.
     pub(crate) fn parse_https(url: &str) -> Result<Self, Error> {
         let target = Self::parse(url)?;
         if target.is_http {
@@ -78,8 +76,7 @@ impl Target {
         }
     }
 
-    /// Returns the URL to which a redirect leads: another path of the same host and port. `None`: it leads
-    /// elsewhere.
+    /// Returns the URL to which a redirect leads; `None` if it has another host or port.
     pub(crate) fn redirect_on_same_host(&self, location: &str) -> Option<Self> {
         if location.starts_with('/') && !location.starts_with("//") {
             let url = format!("https://{}{location}", self.authority());
@@ -90,7 +87,6 @@ impl Target {
     }
 }
 
-/// Returns the default port of http (`is_http`) or https.
 const fn default_port(is_http: bool) -> u16 {
     if is_http { 80 } else { 443 }
 }

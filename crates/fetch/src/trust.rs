@@ -1,5 +1,4 @@
-//! Loads the CA certificates by which HTTPS hosts are trusted: those of the machine, and those of a configured
-//! file.
+//! Loads the CA certificates by which HTTPS hosts are trusted: those of the machine and of a configured file.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -13,12 +12,12 @@ use rustls_platform_verifier::Verifier;
 
 use crate::Error;
 
-/// TLS settings for requests, with the trusted CA certificates. They are created with the first request, and again
-/// when the file with further CA certificates changes, so that a process that sends no requests reads no
-/// certificates.
+/// TLS settings for requests. They are created with the first request, so that a process that sends none reads no
+/// certificates, and again when the file `ca` changes.
 #[derive(Debug)]
 pub(crate) struct Trust {
     ca: Option<PathBuf>,
+    /// The settings, and the content of the file from which they were made.
     cached: Mutex<Option<(Vec<u8>, Arc<ClientConfig>)>>,
 }
 

@@ -30,14 +30,17 @@ use parking_lot::Mutex;
 use tokio::{sync::oneshot, time::sleep};
 use tracing::warn;
 
-use self::{memory::AcceptedCache, rate_limit::RateLimit, request::Target};
+use self::{
+    memory::AcceptedCache,
+    rate_limit::RateLimit,
+    request::{Target, destination_read_error, not_sent, request_error, secret_read_error},
+};
 use api::{Destination, annotations::DELIVER_TO, destination::ANSWER};
 use base::{IngestorUid, tasks::Tasks, time::Clock};
 use journal::outgoing::{Answer, NotSent, Sender, Sending};
 use ops::kube::{call, date};
 
-/// Maximum size of a receiver's response to a request with Observations, and maximum time until it is there. Slack
-/// answers within a second.
+/// Limits for a receiver's response. Slack answers within a second.
 const BOUNDS: Bounds = Bounds {
     bytes: 8 * 1_024,
     time: Duration::from_secs(15),
@@ -83,7 +86,6 @@ struct Inner {
     tasks: Tasks,
     guard: Guard,
     region: Arc<str>,
-    /// Private networks to which Observations may be sent.
     allowed_networks: Vec<IpNet>,
     rate_limit: Mutex<RateLimit>,
     /// For each Destination: when it was last used, its receiver, and what was sent. `IngestorUid` holds its UID.
@@ -110,7 +112,7 @@ impl fmt::Debug for Outbound {
 
 impl Sender for Outbound {
     fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
-        let receiver = self.0.receivers(&sending.destination);
+        let receiver = self.0.receiver(&sending.destination);
         let inner = Arc::clone(&self.0);
         let (reply, answer) = oneshot::channel();
         let delivery = async move {
@@ -163,7 +165,8 @@ impl Outbound {
 }
 
 impl Inner {
-    fn receivers(&self, destination: &IngestorUid) -> Arc<tokio::sync::Mutex<ReceiverState>> {
+    /// Returns the state of a Destination's receiver, and records that it is in use.
+    fn receiver(&self, destination: &IngestorUid) -> SharedReceiver {
         let now = self.clock.instant();
         let mut receivers = self.receivers.lock();
         let (used_at, receiver) = receivers
@@ -188,21 +191,22 @@ impl Inner {
         });
     }
 
+    /// Sends the Observations that the receiver doesn't have yet, and records those that it accepts.
     async fn deliver(
         &self,
         receiver: &mut ReceiverState,
         sending: Sending,
     ) -> Result<Answer, NotSent> {
         let now = self.clock.instant();
-        let target = match receiver.target.take() {
+        let target = match &receiver.target {
             Some((target, generation, loaded_at))
-                if generation >= sending.generation
-                    && now.saturating_duration_since(loaded_at) < RELOAD_EVERY =>
+                if *generation >= sending.generation
+                    && now.saturating_duration_since(*loaded_at) < RELOAD_EVERY =>
             {
-                receiver.target = Some((target.clone(), generation, loaded_at));
-                target
+                target.clone()
             }
             _ => {
+                receiver.target = None;
                 receiver.connection = KeepAlive::default();
                 let (target, generation) = self.load_target(&sending).await?;
                 receiver.target = Some((target.clone(), generation, now));
@@ -215,28 +219,26 @@ impl Inner {
         };
         // Those that a message only counts may be new, so it is sent whole.
         if digest.others == Counts::default() {
-            let is_repeat = |item: &Item| {
-                receiver
-                    .accepted
-                    .contains(item, target.incident_key(item).as_deref())
-            };
-            digest.shown.retain(|item| !is_repeat(item));
+            digest.shown.retain(|item| {
+                let incident = target.incident_key(item);
+                !receiver.accepted.contains(item, incident.as_deref())
+            });
         }
         if digest.is_empty() {
             return Ok(redacted_answer(&target, Response::new(Bytes::new())));
         }
         let namespace = &sending.namespace;
         let connection = &mut receiver.connection;
-        let mut response = self
-            .send_message(&target, connection, &digest, namespace, false)
-            .await?;
-        let is_refusal =
-            |response: &Response<_>| verdict(response.status().as_u16()) == Verdict::Refused;
-        if !target.is_webhook_or_pager() && is_refusal(&response) {
-            warn!(%namespace, destination = %sending.name, status = %response.status(), "a chat refuses a message, and gets it without texts of senders");
-            response = self
-                .send_message(&target, connection, &digest, namespace, true)
-                .await?;
+        let (region, is_plain) = (&*self.region, false);
+        let mut style = Style { region, is_plain };
+        let first_try = self.send_message(&target, connection, &digest, namespace, style);
+        let mut response = first_try.await?;
+        let status = response.status();
+        if !target.is_webhook_or_pager() && verdict(status.as_u16()) == Verdict::Refused {
+            warn!(%namespace, destination = %sending.name, %status, "a chat refuses a message, and gets it without texts of senders");
+            style.is_plain = true;
+            let second_try = self.send_message(&target, connection, &digest, namespace, style);
+            response = second_try.await?;
         }
         match verdict(response.status().as_u16()) {
             Verdict::Taken => {
@@ -253,57 +255,48 @@ impl Inner {
         Ok(redacted_answer(&target, response))
     }
 
-    /// Sends a message as soon as the namespace's limit allows it. `is_plain`: without texts of senders.
+    /// Sends a message as soon as the namespace's rate limit allows it.
     async fn send_message(
         &self,
         target: &Target,
         connection: &mut KeepAlive,
         digest: &Digest,
         namespace: &str,
-        is_plain: bool,
+        style: Style<'_>,
     ) -> Result<Response<Bytes>, NotSent> {
-        let wait = self
-            .rate_limit
-            .lock()
-            .reserve(namespace, self.clock.instant());
+        let now = self.clock.instant();
+        let wait = self.rate_limit.lock().reserve(namespace, now);
         if !wait.is_zero() {
             sleep(wait).await;
         }
         let seconds = self.clock.now().0.div_euclid(1_000);
-        let region = &self.region;
-        let request = target.request(digest, seconds, Style { region, is_plain })?;
-        let response = self
-            .guard
-            .send_within(request, BOUNDS, &target.allowed_networks, connection)
-            .await;
-        response.map_err(|error| request::request_error(&error))
+        let request = target.request(digest, seconds, style)?;
+        let (guard, networks) = (&self.guard, &target.allowed_networks);
+        let sending = guard.send_within(request, BOUNDS, networks, connection);
+        sending.await.map_err(|error| request_error(&error))
     }
 
-    /// Reads the Destination and its Secret from the Kubernetes API. Also reads whether the annotations of its
-    /// Namespace allow a receiver with a private address.
+    /// Reads a Destination and its Secret, and whether its Namespace allows a receiver with a private address.
     async fn load_target(&self, sending: &Sending) -> Result<(Target, i64), NotSent> {
         let (namespace, name) = (&*sending.namespace, &*sending.name);
         let destination = call::get::<Destination>(&self.client, Some(namespace), name).await;
-        let destination =
-            destination.map_err(|failure| request::destination_read_error(&failure))?;
+        let destination = destination.map_err(|failure| destination_read_error(&failure))?;
         if destination.metadata.uid.as_deref() != Some(&*sending.destination.0) {
             let message = "another Destination has taken its name";
-            return Err(request::not_sent("Gone", message));
+            return Err(not_sent("Gone", message));
         }
         let mut values = None;
         if let Some(secret_ref) = request::secret(&destination.spec) {
             let loaded = call::get::<Secret>(&self.client, Some(namespace), &secret_ref.name).await;
-            let loaded = loaded
-                .map_err(|failure| request::secret_read_error(&failure, namespace, &secret_ref))?;
+            let loaded = loaded.map_err(|it| secret_read_error(&it, namespace, &secret_ref))?;
             request::check_secret_type(&loaded)?;
             values = loaded.data;
         }
         let mut target = Target::new(destination.spec, values.unwrap_or_default())?;
-        let namespace_object = call::get::<Namespace>(&self.client, None, namespace).await;
-        let namespace_object = namespace_object
-            .map_err(|failure| request::not_sent("ReadFailed", &failure.to_string()))?;
+        let loaded = call::get::<Namespace>(&self.client, None, namespace).await;
+        let loaded = loaded.map_err(|failure| not_sent("ReadFailed", &failure.to_string()))?;
         target.allowed_networks.clone_from(&self.allowed_networks);
-        if target.is_listed(namespace_object.annotations().get(DELIVER_TO)) {
+        if target.is_listed(loaded.annotations().get(DELIVER_TO)) {
             target.allowed_networks.extend(PRIVATE);
         } else {
             target.check_pager_host()?;
@@ -315,10 +308,8 @@ impl Inner {
 fn parse_items(observations: Vec<Bytes>) -> Result<Vec<Item>, NotSent> {
     let items: serde_json::Result<_> = observations.into_iter().map(Item::read).collect();
     items.map_err(|error| {
-        request::not_sent(
-            "Unreadable",
-            &format!("an Observation can't be read: {error}"),
-        )
+        let message = format!("an Observation can't be read: {error}");
+        not_sent("Unreadable", &message)
     })
 }
 
@@ -332,6 +323,7 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     u64::try_from(wait).ok().map(Duration::from_millis)
 }
 
+/// Returns what a core may know of a receiver's response: its text is cut, and has no parts of the Secret.
 fn redacted_answer(target: &Target, response: Response<Bytes>) -> Answer {
     let text = String::from_utf8_lossy(response.body());
     let text: String = text.trim().chars().take(2 * ANSWER).collect();
@@ -350,12 +342,11 @@ mod tests {
     #[test]
     fn a_receiver_may_name_seconds_or_a_date() {
         let wait = |value: &str| {
-            let date = "Sun, 06 Nov 1994 08:49:37 GMT".parse().unwrap();
-            let value = value.parse().unwrap();
-            retry_after(&HeaderMap::from_iter([
-                (header::DATE, date),
-                (header::RETRY_AFTER, value),
-            ]))
+            let mut headers = HeaderMap::new();
+            let date = "Sun, 06 Nov 1994 08:49:37 GMT";
+            headers.insert(header::DATE, date.parse().unwrap());
+            headers.insert(header::RETRY_AFTER, value.parse().unwrap());
+            retry_after(&headers)
         };
         assert_eq!(wait("120"), Some(Duration::from_mins(2)));
         let date = "Sun, 06 Nov 1994 08:51:37 GMT";

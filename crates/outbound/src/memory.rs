@@ -12,8 +12,7 @@ use uuid::Uuid;
 
 use super::request::hash_to_uuid;
 
-/// Minimum time for which the gateway remembers that a receiver has accepted an Observation, to avoid sending it
-/// twice. The maximum is twice as long.
+/// An accepted Observation is remembered for at least this time, and at most twice as long.
 const ROTATE_EVERY: Duration = Duration::from_mins(10);
 
 /// Number of accepted Observations after which the gateway begins to forget earlier ones sooner, so that a busy
@@ -35,11 +34,11 @@ impl AcceptedCache {
     /// Returns whether the receiver needs no Observation any more: it has accepted it, or a newer one of the same
     /// `incident`.
     pub(super) fn contains(&self, item: &Item, incident: Option<&str>) -> bool {
-        let created_at = |key: &Uuid| self.recent.get(key).or_else(|| self.older.get(key));
-        let newest = incident.and_then(|key| created_at(&hash_to_uuid(key)));
-        let uid: Result<Uuid, _> = item.metadata.uid.parse();
-        uid.is_ok_and(|uid| created_at(&uid).is_some())
-            || newest.is_some_and(|at| *at > item.made())
+        let created_at = |key: Uuid| self.recent.get(&key).or_else(|| self.older.get(&key));
+        let uid: Option<Uuid> = item.metadata.uid.parse().ok();
+        let is_accepted = uid.and_then(created_at).is_some();
+        let newest_of_incident = incident.map(hash_to_uuid).and_then(created_at);
+        is_accepted || newest_of_incident.is_some_and(|at| *at > item.made())
     }
 
     pub(super) fn add(&mut self, item: &Item, incident: Option<&str>, now: Instant) {

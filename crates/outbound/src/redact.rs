@@ -57,19 +57,11 @@ mod tests {
         for (secret, text, shown) in [
             (path, "no route hooks/T0K3N-of-a-channel", "no route …"),
             (path, r#""\/hooks\/T0K3N-of-a-channel""#, r#""\/hooks\…""#),
-            (
-                path,
-                "Cannot POST /hooks/T0K3N-of-a-channel",
-                "Cannot POST …",
-            ),
+            (path, "POST /hooks/T0K3N-of-a-channel", "POST …"),
             (path, "T0K3N-of-a- isn't known", "… isn't known"),
             (path, "no hooks for a channel", "no hooks for a channel"),
             (login, "Basic c2llbTphLWxvbmctcGFzc3dvcmQ=", "Basic …"),
-            (
-                login,
-                "{\"login\":\"a-long-password\"}",
-                "{\"login\":\"…\"}",
-            ),
+            (login, r#"{"login":"a-long-password"}"#, r#"{"login":"…"}"#),
             ("R0", "no key R0", "no key …"),
         ] {
             assert_eq!(redacted(text, secret), shown);

@@ -1,5 +1,4 @@
-//! Creates the HTTP requests that send Observations to the receiver of a Destination, and explains why one can't be
-//! sent. Does no I/O.
+//! Creates the HTTP requests to the receiver of a Destination, and explains why one can't be sent. Does no I/O.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +20,7 @@ use api::{
     DestinationSpec,
     annotations::{DELIVER_TO, HOPS_HEADER},
     destination::ValueRef,
-    ingestor::SecretKey,
+    ingestor::{Auth, SecretKey},
 };
 use decide::text::clip;
 use journal::outgoing::NotSent;
@@ -52,24 +51,25 @@ pub(super) struct Target {
 /// Returns the Secret that a Destination references.
 pub(super) fn secret(spec: &DestinationSpec) -> Option<ValueRef> {
     let chat = spec.slack.as_ref().or(spec.teams.as_ref());
-    let secret_ref = chat.map(|chat| &chat.secret_ref);
-    let secret_ref = secret_ref.or_else(|| spec.pager_duty.as_ref().map(|pager| &pager.secret_ref));
-    secret_ref.cloned().or_else(|| {
-        let webhook = spec.webhook.as_ref()?;
-        if webhook.secret_ref.is_some() {
-            return webhook.secret_ref.clone();
-        }
-        let sign = webhook.sign.as_ref();
-        // The Secret of `mtls` has nothing to sign with.
-        let sign = sign.filter(|sign| sign.mtls.is_none())?;
-        let secret = Descriptor::find(sign)?.secret(sign)?;
-        // Whoever verifies may accept several keys, such as a new and an old one. The first signs.
-        let keys = secret.key.as_ref().map(SecretKey::names);
-        Some(ValueRef {
-            name: secret.name.clone(),
-            key: keys.map(|keys| keys.first().cloned().unwrap_or_default()),
-        })
+    let chat_secret = chat.map(|chat| &chat.secret_ref);
+    let pager_secret = spec.pager_duty.as_ref().map(|pager| &pager.secret_ref);
+    let url_secret = spec.webhook.as_ref().and_then(|it| it.secret_ref.as_ref());
+    if let Some(secret_ref) = chat_secret.or(pager_secret).or(url_secret) {
+        return Some(secret_ref.clone());
+    }
+    // The Secret of `mtls` has nothing to sign with.
+    let sign = signing(spec).filter(|sign| sign.mtls.is_none())?;
+    let secret = Descriptor::find(sign)?.secret(sign)?;
+    // Whoever verifies may accept several keys, such as a new and an old one. The first signs.
+    let keys = secret.key.as_ref().map(SecretKey::names);
+    Some(ValueRef {
+        name: secret.name.clone(),
+        key: keys.map(|keys| keys.first().cloned().unwrap_or_default()),
     })
+}
+
+fn signing(spec: &DestinationSpec) -> Option<&Auth> {
+    spec.webhook.as_ref()?.sign.as_ref()
 }
 
 /// Returns `user:password` from a Secret of the type `kubernetes.io/basic-auth`, which has them under two keys.
@@ -78,11 +78,10 @@ fn basic_credentials(
     spec: &DestinationSpec,
     values: &BTreeMap<String, ByteString>,
 ) -> Option<ByteString> {
-    let basic = spec.webhook.as_ref()?.sign.as_ref()?.basic.as_ref();
+    let basic = signing(spec)?.basic.as_ref();
     basic.filter(|basic| basic.secret_ref.key.is_none())?;
-    let secrets = values.iter();
-    let secrets =
-        secrets.map(|(name, value)| (name.clone(), SecretBytes::new(value.0.clone().into())));
+    let to_secret = |value: &ByteString| SecretBytes::new(value.0.clone().into());
+    let secrets = values.keys().cloned().zip(values.values().map(to_secret));
     let secrets: BTreeMap<String, SecretBytes> = secrets.collect();
     let user = basic::of_keys(&secrets)?;
     Some(ByteString(user.expose_secret().to_vec()))
@@ -114,7 +113,7 @@ impl Target {
         mut values: BTreeMap<String, ByteString>,
     ) -> Result<Self, NotSent> {
         let secret_ref = secret(&spec);
-        let sign = spec.webhook.as_ref().and_then(|it| it.sign.as_ref());
+        let sign = signing(&spec);
         if sign.is_some_and(|sign| sign.mtls.is_some()) {
             let message = "spec.webhook.sign can't be mtls: gateways show receivers no certificate";
             return Err(not_sent("SecretUnusable", message));
@@ -127,11 +126,10 @@ impl Target {
         if let Some(user) = basic_credentials(&spec, &values) {
             values = BTreeMap::from([(String::new(), user)]);
         }
-        let secret = secret_ref
-            .as_ref()
-            .map(|secret_ref| secret_value(secret_ref, values))
-            .transpose()?;
-        let secret = secret.unwrap_or_default();
+        let secret = match &secret_ref {
+            Some(secret_ref) => secret_value(secret_ref, values)?,
+            None => SecretString::default(),
+        };
         let webhook = spec.webhook.as_ref();
         let url = webhook.and_then(|webhook| webhook.url.as_deref());
         let url = url.or_else(|| spec.pager_duty.as_ref().map(|pager| &*pager.url));
@@ -143,9 +141,7 @@ impl Target {
             matches!(uri.scheme_str(), Some("http" | "https")) && !authority.contains('@')
         };
         let Some(uri) = uri.ok().filter(is_url) else {
-            let name = secret_ref
-                .map(|secret_ref| secret_ref.name)
-                .unwrap_or_default();
+            let name = secret_ref.map(|it| it.name).unwrap_or_default();
             let message =
                 format!("the value in Secret {name} is no URL: put in that of the webhook");
             return Err(not_sent("SecretUnusable", &message));
@@ -162,8 +158,7 @@ impl Target {
         })
     }
 
-    /// Returns whether the receiver gets each Observation in a message of its own, so that an Observation that it
-    /// already has can be left out.
+    /// Returns whether the receiver gets Observations in full, unlike a chat.
     pub(super) const fn is_webhook_or_pager(&self) -> bool {
         self.spec.webhook.is_some() || self.spec.pager_duty.is_some()
     }
@@ -190,7 +185,7 @@ impl Target {
         })
     }
 
-    /// Checks that an integration key goes to PagerDuty. The namespace doesn't list the receiver.
+    /// Checks that an integration key goes to PagerDuty. Receivers that the Namespace lists needn't be checked.
     pub(super) fn check_pager_host(&self) -> Result<(), NotSent> {
         let host = self.uri.host().unwrap_or_default();
         if self.spec.pager_duty.is_none() || host.ends_with(".pagerduty.com") {
@@ -204,28 +199,22 @@ impl Target {
 
     /// Returns the receiver's host and port as they are in its URL.
     pub(super) fn host(&self) -> String {
-        self.uri
-            .authority()
-            .map(ToString::to_string)
-            .unwrap_or_default()
+        let authority = self.uri.authority();
+        authority.map(ToString::to_string).unwrap_or_default()
     }
 
     /// Returns whether `hosts` names the receiver's host and port. This annotation of the Destination's namespace
     /// lists, separated by commas, the receivers that may be in private networks.
     pub(super) fn is_listed(&self, hosts: Option<&String>) -> bool {
-        let default_port = if self.uri.scheme_str() == Some("http") {
-            80
-        } else {
-            443
-        };
+        let is_http = self.uri.scheme_str() == Some("http");
+        let default_port = if is_http { 80 } else { 443 };
         let port = self.uri.port_u16().unwrap_or(default_port);
         let host = format!("{}:{port}", self.uri.host().unwrap_or_default());
         let mut hosts = hosts.into_iter().flat_map(|hosts| hosts.split(','));
         hosts.any(|listed| listed.trim().eq_ignore_ascii_case(&host))
     }
 
-    /// Creates the HTTP request that sends Observations to the receiver. `now` is the time of its signature, in
-    /// Unix seconds.
+    /// Creates the HTTP request that sends Observations. `now` is the time of its signature, in Unix seconds.
     pub(super) fn request(
         &self,
         digest: &Digest,
@@ -241,12 +230,7 @@ impl Target {
             .header(HOPS_HEADER, hops.unwrap_or_default().saturating_add(1))
             .body(Full::new(body.clone()))
             .map_err(cannot_build)?;
-        if let Some(sign) = self
-            .spec
-            .webhook
-            .as_ref()
-            .and_then(|webhook| webhook.sign.as_ref())
-        {
+        if let Some(sign) = signing(&self.spec) {
             let outgoing = Outgoing {
                 method: &Method::POST,
                 uri: &self.uri,
@@ -305,11 +289,8 @@ fn cannot_build(error: impl std::fmt::Display) -> NotSent {
 
 /// Returns the id by which the receiver recognizes a repeated message.
 fn message_id(digest: &Digest) -> String {
-    let uids: Vec<&str> = digest
-        .shown
-        .iter()
-        .map(|item| &*item.metadata.uid)
-        .collect();
+    let items = digest.shown.iter();
+    let uids: Vec<&str> = items.map(|item| &*item.metadata.uid).collect();
     match uids.as_slice() {
         [uid] => (*uid).to_owned(),
         uids => hash_to_uuid(&uids.concat()).to_string(),
@@ -329,36 +310,25 @@ fn secret_value(
     secret: &ValueRef,
     mut values: BTreeMap<String, ByteString>,
 ) -> Result<SecretString, NotSent> {
-    let unusable = |why: String| {
-        let message = format!("Secret {} {why}", secret.name);
-        not_sent("SecretUnusable", &message)
-    };
+    let unusable = |why: &str| not_sent("SecretUnusable", &format!("Secret {} {why}", secret.name));
+    let count = values.len();
     let value = match &secret.key {
         Some(key) => values
             .remove(key)
-            .ok_or_else(|| unusable(format!("has no key {key}")))?,
-        None if values.len() == 1 => values
-            .pop_first()
-            .map(|(_, value)| value)
-            .unwrap_or_default(),
-        None => {
-            let count = values.len();
-            return Err(unusable(format!(
-                "has {count} keys: name one in secretRef.key"
-            )));
-        }
+            .ok_or_else(|| format!("has no key {key}")),
+        None if count == 1 => Ok(values.into_values().next().unwrap_or_default()),
+        None => Err(format!("has {count} keys: name one in secretRef.key")),
     };
-    let text = String::from_utf8(value.0);
-    let text = text.map_err(|_binary| unusable("holds no text".to_owned()))?;
+    let ByteString(bytes) = value.map_err(|why| unusable(&why))?;
+    let text = String::from_utf8(bytes).map_err(|_binary| unusable("holds no text"))?;
     let text = text.trim_end();
     if text.is_empty() || (text.starts_with('<') && text.ends_with('>')) {
         let why = "still has a placeholder: put in the value that it describes";
-        return Err(unusable(why.to_owned()));
+        return Err(unusable(why));
     }
     Ok(text.to_owned().into())
 }
 
-/// Explains why a Destination can't be read.
 pub(super) fn destination_read_error(failure: &Failure) -> NotSent {
     if failure.cause.code() == Some(403) {
         let message =
@@ -368,7 +338,6 @@ pub(super) fn destination_read_error(failure: &Failure) -> NotSent {
     not_sent("ReadFailed", &failure.to_string())
 }
 
-/// Explains why a Secret can't be read.
 pub(super) fn secret_read_error(failure: &Failure, namespace: &str, secret: &ValueRef) -> NotSent {
     let name = &secret.name;
     match failure.cause.code() {
@@ -386,7 +355,6 @@ pub(super) fn secret_read_error(failure: &Failure, namespace: &str, secret: &Val
     }
 }
 
-/// Explains why a request to a receiver of Observations got no response.
 pub(super) fn request_error(error: &fetch::Error) -> NotSent {
     match error {
         fetch::Error::Refused { host, range } => {
@@ -427,10 +395,8 @@ mod tests {
     use super::*;
 
     fn target(spec: serde_json::Value, values: &[(&str, &str)]) -> Result<Target, String> {
-        let values = values.iter().map(|(key, value)| {
-            let value = ByteString(value.as_bytes().to_vec());
-            ((*key).to_owned(), value)
-        });
+        let bytes = |text: &str| ByteString(text.into());
+        let values = values.iter().map(|&(key, text)| (key.into(), bytes(text)));
         let target = Target::new(serde_json::from_value(spec).unwrap(), values.collect());
         target.map_err(|held| held.to_string())
     }
@@ -438,28 +404,21 @@ mod tests {
     #[test]
     fn a_secret_that_can_not_be_used_says_what_to_do() {
         let slack = || json!({ "slack": { "secretRef": { "name": "chat" } } });
+        let two_keys = [("a", "https://a.test/"), ("b", "x")];
         for (values, message) in [
             (&[][..], "has 0 keys"),
-            (
-                &[("a", "https://a.test/"), ("b", "x")],
-                "has 2 keys: name one in secretRef.key",
-            ),
+            (&two_keys, "has 2 keys: name one in secretRef.key"),
             (&[("a", "<the URL>")], "still has a placeholder"),
             (&[("a", "not a url")], "is no URL"),
             (&[("a", "xoxb-1-2")], "is no URL"),
             (&[("a", "https://user:password@a.test/")], "is no URL"),
         ] {
             let error = target(slack(), values).err().unwrap();
-            assert!(
-                error.contains(message) && error.contains("Secret chat"),
-                "{error}"
-            );
+            assert!(error.contains(message), "{error}");
+            assert!(error.contains("Secret chat"), "{error}");
         }
-        let usable = target(slack(), &[("a", "https://a.test:8443/secret\n")])
-            .ok()
-            .unwrap();
-        let redacted = usable.redacted("Cannot POST /secret");
-        assert_eq!(redacted, "Cannot POST …");
+        let usable = target(slack(), &[("a", "https://a.test:8443/secret\n")]).unwrap();
+        assert_eq!(usable.redacted("Cannot POST /secret"), "Cannot POST …");
         assert_eq!(usable.host(), "a.test:8443");
     }
 
@@ -490,7 +449,7 @@ mod tests {
         ] {
             let pager = json!({ "secretRef": { "name": "pager" }, "url": url });
             let target = target(json!({ "pagerDuty": pager }), &[("key", "R0")]);
-            let checked = target.ok().unwrap().check_pager_host();
+            let checked = target.unwrap().check_pager_host();
             assert_eq!(checked.is_ok(), is_allowed, "{url}");
         }
         let kind = |kind: &str| Secret {
@@ -505,8 +464,7 @@ mod tests {
     fn long_keys_of_incidents_stay_different() {
         let pager =
             json!({ "secretRef": { "name": "pager" }, "key": "event.source + event.eventType" });
-        let target = target(json!({ "pagerDuty": pager }), &[("key", "R0")]);
-        let target = target.ok().unwrap();
+        let target = target(json!({ "pagerDuty": pager }), &[("key", "R0")]).unwrap();
         let incident = |source: &str, event_type: &str| {
             let object = json!({ "metadata": {}, "spec": {
                 "source": source, "eventType": event_type, "severity": "info",
@@ -531,7 +489,7 @@ mod tests {
             ("http://other.team.svc/x", false),
             ("https://x.siem.team.svc:8080/x", false),
         ] {
-            let target = target(webhook(url), &[]).ok().unwrap();
+            let target = target(webhook(url), &[]).unwrap();
             let hosts = "siem.team.svc:8080, Other.team.svc:443".to_owned();
             assert_eq!(target.is_listed(Some(&hosts)), listed, "{url}");
             assert!(!target.is_listed(None));

@@ -59,9 +59,7 @@ fn is_hidden(text: Option<&String>) -> bool {
 
 /// Returns the value at a JSON pointer as people see it.
 fn redact_at(path: &str, value: &Value) -> String {
-    let is_data = !["/spec", "/metadata"]
-        .iter()
-        .any(|part| path.starts_with(part));
+    let is_data = !path.starts_with("/spec") && !path.starts_with("/metadata");
     if is_data && !(value.is_number() || value.is_boolean()) {
         return HIDDEN.to_owned();
     }
@@ -77,22 +75,18 @@ fn redact_value(value: &Value, (parent, name): (&str, &str)) -> String {
             HIDDEN.to_owned()
         }
         Value::Array(items) => {
-            let items: Vec<String> = items
-                .iter()
-                .map(|inner| redact_value(inner, (parent, name)))
-                .collect();
+            let redact_item = |item| redact_value(item, (parent, name));
+            let items: Vec<String> = items.iter().map(redact_item).collect();
             format!("[{}]", items.join(","))
         }
         Value::Object(fields) => {
-            let fields = fields.iter();
-            let fields = fields.map(|(field, inner)| {
+            let redact_field = |(field, inner): (&String, _)| {
                 format!("{}:{}", json!(field), redact_value(inner, (name, field)))
-            });
-            format!("{{{}}}", fields.collect::<Vec<_>>().join(","))
+            };
+            let fields: Vec<String> = fields.iter().map(redact_field).collect();
+            format!("{{{}}}", fields.join(","))
         }
-        plain @ (Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_)) => {
-            plain.to_string()
-        }
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.to_string(),
     }
 }
 
@@ -114,15 +108,16 @@ pub fn restore(uid: &str, stored: Vec<FieldChange>, object: &Value) -> Option<Ve
     if !stored.iter().any(has_hidden) {
         return Some(stored);
     }
-    let former_values = object
-        .pointer("/metadata/annotations")?
-        .get(FORMER_VALUES)?;
+    let annotations = object.pointer("/metadata/annotations")?;
+    let former_values = annotations.get(FORMER_VALUES)?;
     let former_values: Value = serde_json::from_str(former_values.as_str()?).ok()?;
     serde_json::from_value(former_values.get(uid)?.clone()).ok()
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::Value::Null;
+
     use super::*;
 
     fn change(path: &str, before: Value, after: Value) -> FieldChange {
@@ -134,56 +129,29 @@ mod tests {
         }
     }
 
-    fn displayed(path: &str, before: Value, after: Value) -> String {
+    #[track_caller]
+    fn assert_shown(path: &str, before: Value, after: Value, expected: &str) {
         let shown = redact(&[change(path, before, after)]);
-        shown[0].to_string()
+        assert_eq!(shown[0].to_string(), format!("{path}: {expected}"));
     }
 
     #[test]
     fn texts_are_shown_only_where_no_secret_can_be() {
         let container =
             |image: &str| json!([{ "name": "db", "image": image, "args": ["-p", "hunter2"] }]);
-        for (path, before, after, expected) in [
-            ("/spec/replicas", json!(3), json!(5), "3 → 5"),
-            (
-                "/spec/a/image",
-                json!("a:1"),
-                json!("a:2"),
-                r#""a:1" → "a:2""#,
-            ),
-            ("/spec/a/value", Value::Null, json!("hunter2"), "none → …"),
-            (
-                "/metadata/labels/a",
-                json!("b"),
-                Value::Null,
-                r#""b" → none"#,
-            ),
-            (
-                "/metadata/annotations/a",
-                json!("hunter2"),
-                json!(""),
-                "… → …",
-            ),
-            ("/data/name", json!("hunter2"), json!("b"), "… → …"),
-            (
-                "/data",
-                json!({ "image": "hunter2" }),
-                Value::Null,
-                "… → none",
-            ),
-            ("/spec/port", json!("hunter2"), json!(80), "… → …"),
-            (
-                "/spec/containers",
-                container("a:1"),
-                container("a:2"),
-                r#"[{"args":[…,…],"image":"a:1","name":"db"}] → [{"args":[…,…],"image":"a:2","name":"db"}]"#,
-            ),
-        ] {
-            assert_eq!(
-                displayed(path, before, after),
-                format!("{path}: {expected}")
-            );
-        }
+        let password = || json!("hunter2");
+        assert_shown("/spec/replicas", json!(3), json!(5), "3 → 5");
+        assert_shown("/spec/a/image", json!("a"), json!("b"), r#""a" → "b""#);
+        assert_shown("/spec/a/value", Null, password(), "none → …");
+        assert_shown("/metadata/labels/a", json!("b"), Null, r#""b" → none"#);
+        assert_shown("/metadata/annotations/a", password(), json!(""), "… → …");
+        assert_shown("/data/name", password(), json!("b"), "… → …");
+        assert_shown("/data", json!({ "image": "hunter2" }), Null, "… → none");
+        assert_shown("/spec/port", password(), json!(80), "… → …");
+        let shown = |image| format!(r#"[{{"args":[…,…],"image":"{image}","name":"db"}}]"#);
+        let expected = format!("{} → {}", shown("a"), shown("b"));
+        let (before, after) = (container("a"), container("b"));
+        assert_shown("/spec/containers", before, after, &expected);
     }
 
     #[test]

@@ -42,17 +42,12 @@ pub fn job(
     annotations.insert(OBSERVATION.to_owned(), observation.into());
     let mut spec = part("/spec");
     let ttl = spec.get("ttlSecondsAfterFinished").and_then(Value::as_u64);
-    spec.insert(
-        "ttlSecondsAfterFinished".to_owned(),
-        ttl.unwrap_or_default().max(MIN_TTL_SECONDS).into(),
-    );
-    let pod = spec
-        .get_mut("template")
-        .and_then(|pod_template| pod_template.get_mut("spec"));
-    let pod = pod.and_then(Value::as_object_mut).into_iter();
-    let lists = pod.flat_map(|pod| pod.iter_mut());
-    let lists =
-        lists.filter(|(field, _)| ["containers", "initContainers"].contains(&field.as_str()));
+    let ttl = ttl.unwrap_or_default().max(MIN_TTL_SECONDS);
+    spec.insert("ttlSecondsAfterFinished".to_owned(), ttl.into());
+    let pod = spec.get_mut("template").and_then(|it| it.get_mut("spec"));
+    let fields = pod.and_then(Value::as_object_mut).into_iter().flatten();
+    let has_containers = |field: &str| matches!(field, "containers" | "initContainers");
+    let lists = fields.filter(|(field, _)| has_containers(field));
     for container in lists.filter_map(|(_, list)| list.as_array_mut()).flatten() {
         if let Some(variable) = variable_in_script(container, variables) {
             let name = container.get("name").and_then(Value::as_str);
@@ -103,11 +98,8 @@ fn variable_in_script<'v>(
 /// Adds the variables to a container. They replace those of the same name, and come last, so that no variable of the
 /// template takes them up.
 fn add_variables(container: &mut Value, variables: &BTreeMap<String, String>) {
-    let Some(container) = container.as_object_mut() else {
-        return;
-    };
-    let env = container.entry("env").or_insert_with(|| json!([]));
-    let Some(env) = env.as_array_mut() else {
+    let env = container.as_object_mut().map(|fields| fields.entry("env"));
+    let Some(Value::Array(env)) = env.map(|env| env.or_insert_with(|| json!([]))) else {
         return;
     };
     env.retain(|entry| {
@@ -123,20 +115,18 @@ fn add_variables(container: &mut Value, variables: &BTreeMap<String, String>) {
 mod tests {
     use super::*;
 
-    fn cron_job(container: Value) -> Value {
+    /// Returns the Job of a template with this container, whose variable `IMAGE` has this value.
+    fn job_with(container: Value, image: &str) -> Result<Value, Refusal> {
         let pod = json!({ "restartPolicy": "Never", "containers": [container] });
-        json!({ "spec": { "jobTemplate": {
+        let cron_job = json!({ "spec": { "jobTemplate": {
             "metadata": { "labels": { "team": "a" } }, "spec": { "template": { "spec": pod } },
-        } } })
+        } } });
+        let variables = [("IMAGE".to_owned(), image.to_owned())].into();
+        job(&cron_job, ("scan-1", "scan", "event-1"), &variables)
     }
 
-    fn started(container: Value, value: &str) -> Result<Value, Refusal> {
-        let variables = [("IMAGE".to_owned(), value.to_owned())].into();
-        job(
-            &cron_job(container),
-            ("scan-1", "scan", "event-1"),
-            &variables,
-        )
+    fn env(job: &Value) -> &Value {
+        &job["spec"]["template"]["spec"]["containers"][0]["env"]
     }
 
     /// Expands `$(NAME)` and `$$` as the kubelet does (`third_party/forked/golang/expansion`).
@@ -170,57 +160,38 @@ mod tests {
         });
         let tried = ["$(DB_PASSWORD)", "$$(X)", "; rm -rf /", ""].map(str::to_owned);
         for text in texts.chain(tried) {
-            let job = started(json!({ "name": "a" }), &text).unwrap();
-            let value = &job["spec"]["template"]["spec"]["containers"][0]["env"][0]["value"];
-            assert_eq!(expanded(value.as_str().unwrap()), text);
+            let job = job_with(json!({ "name": "a" }), &text).unwrap();
+            assert_eq!(expanded(env(&job)[0]["value"].as_str().unwrap()), text);
         }
     }
 
     #[test]
     fn a_job_is_that_of_its_template_and_observation() {
-        let env = json!([{ "name": "IMAGE", "value": "none" }, { "name": "A", "value": "b" }]);
-        let container = json!({ "name": "a", "args": ["--", "$(IMAGE)"], "env": env });
-        let job = started(container, "web:1").unwrap();
+        let given = json!([{ "name": "IMAGE", "value": "none" }, { "name": "A", "value": "b" }]);
+        let container = json!({ "name": "a", "args": ["--", "$(IMAGE)"], "env": given });
+        let job = job_with(container, "web:1").unwrap();
         let expected =
             json!([{ "name": "A", "value": "b" }, { "name": "IMAGE", "value": "web:1" }]);
-        assert_eq!(
-            job["spec"]["template"]["spec"]["containers"][0]["env"],
-            expected
-        );
+        assert_eq!(*env(&job), expected);
         assert_eq!(job["spec"]["ttlSecondsAfterFinished"], MIN_TTL_SECONDS);
         let labels = json!({ "team": "a", "zen.io/rule": "scan" });
         assert_eq!(job["metadata"]["labels"], labels);
-        assert_eq!(
-            job["metadata"]["annotations"],
-            json!({ "zen.io/observation": "event-1" })
-        );
+        let annotations = json!({ "zen.io/observation": "event-1" });
+        assert_eq!(job["metadata"]["annotations"], annotations);
         assert_eq!(job["metadata"].get("ownerReferences"), None);
     }
 
     #[test]
     fn no_shell_runs_what_a_sender_writes() {
-        let reason = |command: Value, args: Value| {
+        let reason = |command: &[&str], args: &[&str]| {
             let container = json!({ "name": "a", "command": command, "args": args });
-            started(container, "; rm -rf /")
-                .map_err(|refusal| refusal.reason)
-                .err()
+            job_with(container, "; rm -rf /").err().map(|it| it.reason)
         };
         let refused = Some("EnvInCommand");
-        assert_eq!(
-            reason(json!(["sh", "-c", "scan $(IMAGE)"]), json!([])),
-            refused
-        );
-        assert_eq!(reason(json!(["sh", "-ec"]), json!(["$(IMAGE)"])), refused);
-        assert_eq!(
-            reason(json!(["sh", "-c", "scan \"$IMAGE\""]), json!([])),
-            None
-        );
-        assert_eq!(
-            reason(
-                json!(["scan"]),
-                json!(["--image=$(IMAGE)", "--", "$(IMAGE)"])
-            ),
-            None
-        );
+        assert_eq!(reason(&["sh", "-c", "scan $(IMAGE)"], &[]), refused);
+        assert_eq!(reason(&["sh", "-ec"], &["$(IMAGE)"]), refused);
+        assert_eq!(reason(&["sh", "-c", "scan \"$IMAGE\""], &[]), None);
+        let args = ["--image=$(IMAGE)", "--", "$(IMAGE)"];
+        assert_eq!(reason(&["scan"], &args), None);
     }
 }

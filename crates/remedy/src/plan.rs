@@ -34,10 +34,8 @@ pub fn patch(remediation: &ZenAgentRemediation) -> Result<Option<Value>, Refusal
     // The same text whenever it is planned, so that the plan stays the same.
     let created_at = remediation.metadata.creation_timestamp.as_ref();
     let created_at = created_at.map(|at| at.0.to_string()).unwrap_or_default();
-    let annotations = json!({ "annotations": { RESTARTED_AT: created_at } });
-    Ok(Some(
-        json!({ "spec": { "template": { "metadata": annotations } } }),
-    ))
+    let template = json!({ "metadata": { "annotations": { RESTARTED_AT: created_at } } });
+    Ok(Some(json!({ "spec": { "template": template } })))
 }
 
 /// Parses the merge patch, written as YAML, of a remediation.
@@ -45,19 +43,17 @@ pub fn patch(remediation: &ZenAgentRemediation) -> Result<Option<Value>, Refusal
 /// # Errors
 /// The text is no YAML, or no object, or it changes other metadata than annotations and labels.
 pub fn read(text: &str) -> Result<Value, Refusal> {
-    let bad = |why: String| Refusal::new("BadPatch", format!("spec.action.patch {why}"));
+    let bad = |why: &str| Refusal::new("BadPatch", format!("spec.action.patch {why}"));
     // The snippet would show the lines around, where passwords may be.
     let patch: Value = serde_saphyr::from_str(text)
-        .map_err(|error| bad(format!("is no YAML: {}", error.without_snippet())))?;
+        .map_err(|error| bad(&format!("is no YAML: {}", error.without_snippet())))?;
     let Some(fields) = patch.as_object() else {
-        return Err(bad(
-            "must be an object, such as `spec: { replicas: 5 }`".to_owned()
-        ));
+        return Err(bad("must be an object, such as `spec: { replicas: 5 }`"));
     };
     match fields.get("metadata") {
         None => {}
-        Some(Value::Object(meta)) => check_metadata(meta).map_err(bad)?,
-        Some(_) => return Err(bad("must have an object as metadata".to_owned())),
+        Some(Value::Object(meta)) => check_metadata(meta).map_err(|why| bad(&why))?,
+        Some(_) => return Err(bad("must have an object as metadata")),
     }
     Ok(patch)
 }
@@ -75,10 +71,8 @@ fn check_metadata(meta: &Map<String, Value>) -> Result<(), String> {
                 "must have an object as metadata.{field}: to remove one, set it to null by its name"
             ));
         };
-        let mut non_strings = values
-            .iter()
-            .filter(|(_, value)| !value.is_string() && !value.is_null());
-        if let Some((name, _)) = non_strings.next() {
+        let is_text = |value: &Value| value.is_string() || value.is_null();
+        if let Some((name, _)) = values.iter().find(|(_, value)| !is_text(value)) {
             return Err(format!(
                 "sets metadata.{field}.{name} to a value that is no text: put it in quotes"
             ));
@@ -119,14 +113,11 @@ pub fn changes(patch: &Value, before: &Value, after: &Value) -> Result<Vec<Field
         after: text(after, &path),
         path,
     });
-    let changes: Vec<FieldChange> = changes
-        .filter(|change| change.before != change.after)
-        .collect();
+    let mut changes: Vec<FieldChange> = changes.collect();
+    changes.retain(|change| change.before != change.after);
     let length = |text: &Option<String>| text.as_ref().map_or(0, String::len);
-    let bytes: usize = changes
-        .iter()
-        .map(|change| change.path.len() + length(&change.before) + length(&change.after))
-        .sum();
+    let size = |it: &FieldChange| it.path.len() + length(&it.before) + length(&it.after);
+    let bytes: usize = changes.iter().map(size).sum();
     if changes.len() > CHANGES || bytes > PATCH {
         let why = format!(
             "it changes {} values of {bytes} bytes; at most {CHANGES} of {PATCH} bytes can be shown",
@@ -202,13 +193,9 @@ pub fn summarize(action: &Action, changes: &[FieldChange]) -> String {
 /// writes `mark` into an annotation of the object.
 #[must_use]
 pub fn with_precondition_and_mark(mut patch: Value, object: &Value, mark: &str) -> Value {
-    for name in ["uid", "resourceVersion"] {
-        let value = object.pointer(&format!("/metadata/{name}"));
-        set_at_pointer(
-            &mut patch,
-            &format!("/metadata/{name}"),
-            value.cloned().unwrap_or_default(),
-        );
+    for path in ["/metadata/uid", "/metadata/resourceVersion"] {
+        let value = object.pointer(path).cloned().unwrap_or_default();
+        set_at_pointer(&mut patch, path, value);
     }
     annotate(&mut patch, REMEDIATION, mark.to_owned());
     patch
@@ -244,8 +231,7 @@ pub fn is_applied(remediation: &ZenAgentRemediation, object: Option<&Value>) -> 
 pub struct UndoPlan {
     /// Merge patch that restores the former values, except where somebody has changed them again since.
     pub patch: Value,
-    /// JSON pointers to the values that somebody else has changed since the remediation. Undoing the remediation
-    /// leaves these values as they are.
+    /// JSON pointers to the values that somebody else has changed since the remediation. They stay as they are.
     pub others: Vec<String>,
 }
 
@@ -256,20 +242,14 @@ pub fn plan_undo(changes: &[FieldChange], object: &Value) -> UndoPlan {
         patch: json!({}),
         others: Vec::new(),
     };
-    let parse = |text: &Option<String>| -> Option<Value> {
-        let text = text.as_ref()?;
-        serde_json::from_str(text).ok()
-    };
+    let parse = |text: &Option<String>| serde_json::from_str::<Value>(text.as_ref()?).ok();
     for change in changes {
         let (before, after) = (parse(&change.before), parse(&change.after));
         let current = object.pointer(&change.path);
         if current == after.as_ref() {
             let before = before.unwrap_or_default();
-            set_at_pointer(
-                &mut undo.patch,
-                &change.path,
-                replacing_patch(before, current),
-            );
+            let patch = replacing_patch(before, current);
+            set_at_pointer(&mut undo.patch, &change.path, patch);
         } else if current != before.as_ref() {
             undo.others.push(change.path.clone());
         }
@@ -326,6 +306,14 @@ mod tests {
         after
     }
 
+    fn change(path: &str, before: impl ToString, after: impl ToString) -> FieldChange {
+        FieldChange {
+            path: path.to_owned(),
+            before: Some(before.to_string()),
+            after: Some(after.to_string()),
+        }
+    }
+
     fn web() -> Value {
         json!({
             "metadata": { "name": "web", "uid": "u", "resourceVersion": "7", "labels": { "a/b": "c" } },
@@ -336,9 +324,8 @@ mod tests {
     #[test]
     fn undo_reverts_a_patch() {
         let text = "metadata: { labels: { a/b: d, e: f } }\nspec: { replicas: 5, args: [3], strategy: { type: new }, paused: null }";
-        let patch = patch(&remediation(json!({ "patch": text })))
-            .unwrap()
-            .unwrap();
+        let patch = patch(&remediation(json!({ "patch": text })));
+        let patch = patch.unwrap().unwrap();
         let before = web();
         let after = patched(&before, &patch);
         let found = changes(&patch, &before, &after).unwrap();
@@ -362,17 +349,11 @@ mod tests {
         assert_eq!(undo.others, ["/spec/replicas"]);
         assert_eq!(patched(&scaled, &undo.patch)["spec"]["replicas"], 8);
         // The server may have filled in fields that the former value lacks.
-        let change = FieldChange {
-            path: "/spec".to_owned(),
-            before: Some(json!({ "type": "Recreate" }).to_string()),
-            after: Some(json!({ "type": "RollingUpdate", "more": {} }).to_string()),
-        };
-        let now = json!({ "spec": { "type": "RollingUpdate", "more": {} } });
-        let undo = plan_undo(&[change], &now);
-        assert_eq!(
-            patched(&now, &undo.patch),
-            json!({ "spec": { "type": "Recreate" } })
-        );
+        let former = json!({ "spec": { "type": "Recreate" } });
+        let current = json!({ "spec": { "type": "RollingUpdate", "more": {} } });
+        let replaced = change("/spec", &former["spec"], &current["spec"]);
+        let undo = plan_undo(&[replaced], &current);
+        assert_eq!(patched(&current, &undo.patch), former);
         // Taken back twice, nothing more changes.
         assert_eq!(plan_undo(&found, &before).patch, json!({}));
     }
@@ -380,42 +361,30 @@ mod tests {
     #[test]
     fn digest_covers_target_and_changes() {
         let action = Action::default();
-        let change = |after: &str| {
-            vec![FieldChange {
-                path: "/spec/replicas".to_owned(),
-                before: Some("3".to_owned()),
-                after: Some(after.to_owned()),
-            }]
+        let scaling = |key: Option<&str>, uid: &str, replicas: u32| {
+            digest(key, uid, &action, &[change("/spec/replicas", 3, replicas)])
         };
-        let digest = |uid: &str, action: &Action, changes: &[FieldChange]| {
-            digest(Some("key"), uid, action, changes)
-        };
-        let plan = digest("u", &action, &change("5"));
+        let key = Some("key");
+        let plan = scaling(key, "u", 5);
         assert_eq!(plan.len(), DIGEST_DIGITS);
-        assert_eq!(plan, digest("u", &action, &change("5")));
-        assert_ne!(plan, digest("u", &action, &change("6")));
-        assert_ne!(plan, digest("v", &action, &change("5")));
+        assert_eq!(plan, scaling(key, "u", 5));
+        assert_ne!(plan, scaling(key, "u", 6));
+        assert_ne!(plan, scaling(key, "v", 5));
         let delete: Action = serde_json::from_value(json!({ "delete": {} })).unwrap();
-        assert_ne!(digest("u", &delete, &[]), digest("u", &action, &[]));
+        let without_changes = |action| digest(key, "u", action, &[]);
+        assert_ne!(without_changes(&delete), without_changes(&action));
         // Nobody finds a value by trying.
-        assert_ne!(
-            plan,
-            super::digest(Some("other"), "u", &action, &change("5"))
-        );
-        let keyless = |after: &str| super::digest(None, "u", &action, &change(after));
-        assert_eq!(keyless("5"), keyless("6"));
+        assert_ne!(plan, scaling(Some("other"), "u", 5));
+        assert_eq!(scaling(None, "u", 5), scaling(None, "u", 6));
     }
 
     #[test]
     fn a_restart_is_the_same_whenever_it_is_planned() {
-        let restart = patch(&remediation(json!({ "restart": {} })))
-            .unwrap()
-            .unwrap();
+        let restart = patch(&remediation(json!({ "restart": {} })));
+        let restart = restart.unwrap().unwrap();
         let found = changes(&restart, &web(), &patched(&web(), &restart)).unwrap();
-        assert_eq!(
-            found[0].path,
-            "/spec/template/metadata/annotations/kubectl.kubernetes.io~1restartedAt"
-        );
+        let path = "/spec/template/metadata/annotations/kubectl.kubernetes.io~1restartedAt";
+        assert_eq!(found[0].path, path);
         assert_eq!(found[0].after.as_deref(), Some("\"2026-01-01T00:00:00Z\""));
         assert_eq!(patch(&remediation(json!({ "delete": {} }))).unwrap(), None);
     }

@@ -1,5 +1,4 @@
-//! Decides which remediation a `RemediationRule` creates for an Observation, and whether it begins without a
-//! person's approval.
+//! Decides which remediation a rule creates for an Observation, and whether it begins without a person's approval.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,14 +11,13 @@ use api::{
 use base::Millis;
 use cel::{Budget, Program, Scope, Value, Variable};
 use delivery::event;
-use serde_json::Map;
 
 use crate::steps::time;
 
 /// After a remediation has ended, its `RemediationRule` creates no other one for the same target for this long.
 const COOLDOWN: Duration = Duration::from_mins(10);
 
-/// Maximum number of unfinished remediations of one `RemediationRule`.
+/// Maximum number of unfinished remediations of one rule.
 const MAX_UNFINISHED: usize = 20;
 
 /// Period in which a `RemediationRule` changes the same object at most once without a person's approval.
@@ -111,38 +109,31 @@ impl Rule {
     pub fn target(
         &self,
         rule: &RemediationRule,
-        about: &ObservationSpec,
+        observation: &ObservationSpec,
         is_cluster_wide: bool,
     ) -> Result<Option<Target>, String> {
         let event_type = rule.spec.matches.event_type.as_ref();
         // Without an event type, the end of an alert would match like its beginning.
-        let is_wanted =
-            event_type.map_or_else(|| about.ended != Some(true), |it| *it == about.event_type);
-        if !is_wanted {
+        let is_end = observation.ended == Some(true);
+        if !event_type.map_or(!is_end, |it| *it == observation.event_type) {
             return Ok(None);
         }
-        let inputs = event(about);
+        let inputs = event(observation);
         let evaluate = |field: &str, program: &Program| {
             let value = program.evaluate(&inputs, &mut Budget::default());
             value.map_err(|fault| format!("{field}: {fault}"))
         };
-        match self
-            .when
-            .as_ref()
-            .map(|it| evaluate("when", it))
-            .transpose()?
-        {
+        let when = self.when.as_ref().map(|when| evaluate("when", when));
+        match when.transpose()? {
             None | Some(Value::Bool(true)) => {}
             Some(Value::Bool(false)) => return Ok(None),
             Some(other) => {
-                return Err(format!(
-                    "when gave a {}, not true or false",
-                    other.type_name()
-                ));
+                let kind = other.type_name();
+                return Err(format!("when gave a {kind}, not true or false"));
             }
         }
         let target = &rule.spec.target;
-        let resource = about.resource.clone().unwrap_or_default();
+        let resource = observation.resource.clone().unwrap_or_default();
         let fixed_name = target.name.as_ref().and_then(|name| name.value.clone());
         let name = match (fixed_name, &self.name) {
             (Some(fixed_name), _) => fixed_name,
@@ -193,13 +184,10 @@ pub fn remediation(
     target: Target,
     observation: &ObservationSpec,
 ) -> ZenAgentRemediation {
-    let mut event = serde_json::to_value(observation).unwrap_or_default();
-    let event = event.as_object_mut().map(std::mem::take);
-    let mut event: Map<String, serde_json::Value> = event.unwrap_or_default();
-    if event
-        .get("details")
-        .is_some_and(|details| details.to_string().len() > MAX_DETAILS_BYTES)
-    {
+    let json = serde_json::to_value(observation).unwrap_or_default();
+    let mut event = json.as_object().cloned().unwrap_or_default();
+    let details = event.get("details");
+    if details.is_some_and(|details| details.to_string().len() > MAX_DETAILS_BYTES) {
         event.remove("details");
     }
     let spec = ZenAgentRemediationSpec {
@@ -211,10 +199,8 @@ pub fn remediation(
         event,
     };
     let mut remediation = ZenAgentRemediation::new(name, spec);
-    remediation
-        .metadata
-        .namespace
-        .clone_from(&rule.metadata.namespace);
+    let meta = &mut remediation.metadata;
+    meta.namespace.clone_from(&rule.metadata.namespace);
     remediation
 }
 
@@ -227,7 +213,7 @@ fn made_by(rule: &RemediationRule) -> MadeBy {
     }
 }
 
-/// Returns the remediations in `all` that the rule with this UID has created.
+/// Returns the remediations that the rule with this UID has created.
 fn made_by_rule<'a>(
     uid: Option<&String>,
     all: impl Iterator<Item = &'a ZenAgentRemediation>,
@@ -266,39 +252,38 @@ pub fn has_room<'a>(
 /// # Errors
 /// A person has to approve the remediation. The error has the reason in one word, and a message.
 pub fn check_automatic_approval<'a>(
-    one: &ZenAgentRemediation,
+    remediation: &ZenAgentRemediation,
     rule: Option<&RemediationRule>,
     all: impl Iterator<Item = &'a ZenAgentRemediation> + Clone,
     now: Millis,
 ) -> Result<(), (&'static str, String)> {
     let rule = match rule {
         None => Err("the rule is gone"),
-        Some(rule) if Some(made_by(rule)) != one.spec.rule => {
+        Some(rule) if Some(made_by(rule)) != remediation.spec.rule => {
             Err("the rule has changed since it made this remediation")
         }
         Some(rule) if rule.spec.approval != Mode::Automatic => Err("the rule requires an approval"),
         Some(rule) => Ok(rule),
     };
     let rule = rule.map_err(|why| ("ApprovalRequired", why.to_owned()))?;
-    let begun = |within: Duration, is_it: &dyn Fn(&ZenAgentRemediation) -> bool| {
-        let ours = made_by_rule(rule.metadata.uid.as_ref(), all.clone());
-        let begun = ours.filter(|one| {
-            let status = one.status.as_ref().filter(|it| it.approved_by.is_none());
-            let began = time(status.and_then(|status| status.began_at.as_ref()));
-            began.is_some_and(|began| began.plus(within) > now) && is_it(one)
-        });
-        begun.count()
+    let began_automatically = |other: &ZenAgentRemediation, within: Duration| {
+        let status = other.status.as_ref().filter(|it| it.approved_by.is_none());
+        let began_at = time(status.and_then(|status| status.began_at.as_ref()));
+        began_at.is_some_and(|at| at.plus(within) > now)
     };
-    let uid = |one: &ZenAgentRemediation| one.status.as_ref()?.target_uid.clone();
-    let is_same = |other: &ZenAgentRemediation| {
-        other.spec.target == one.spec.target || uid(other).is_some_and(|it| Some(it) == uid(one))
+    let target_uid = |it: &ZenAgentRemediation| it.status.as_ref()?.target_uid.clone();
+    let has_same_target = |other: &ZenAgentRemediation| {
+        other.spec.target == remediation.spec.target
+            || target_uid(other).is_some() && target_uid(other) == target_uid(remediation)
     };
-    if begun(ONCE_PER_OBJECT, &is_same) > 0 {
+    let siblings = || made_by_rule(rule.metadata.uid.as_ref(), all.clone());
+    if siblings().any(|it| began_automatically(it, ONCE_PER_OBJECT) && has_same_target(it)) {
         let why = "the rule has changed this object within 24 hours";
         return Err(("LimitReached", why.to_owned()));
     }
     let per_hour = rule.spec.per_hour;
-    if begun(HOUR, &|_| true) >= usize::try_from(per_hour).unwrap_or(usize::MAX) {
+    let in_last_hour = siblings().filter(|it| began_automatically(it, HOUR));
+    if in_last_hour.count() >= usize::try_from(per_hour).unwrap_or(usize::MAX) {
         let why = format!("{per_hour} remediations of the rule have begun within an hour");
         return Err(("LimitReached", why));
     }
@@ -347,15 +332,12 @@ mod tests {
     fn the_event_names_the_target_within_bounds() {
         let web = observation(|_| {});
         let named = |name: &str| Ok(Some(name.to_owned()));
-        assert_eq!(target(&rule(|_| {}), &web), named("/web"));
+        let plain = rule(|_| {});
+        assert_eq!(target(&plain, &web), named("/web"));
         let other = observation(|spec| spec["eventType"] = "alert_resolved".into());
-        assert_eq!(target(&rule(|_| {}), &other), Ok(None));
+        assert_eq!(target(&plain, &other), Ok(None));
         let ended = observation(|spec| spec["ended"] = true.into());
-        assert_eq!(
-            target(&rule(|_| {}), &ended),
-            named("/web"),
-            "its type is named"
-        );
+        assert_eq!(target(&plain, &ended), named("/web"), "its type is named");
         let any = rule(|spec| spec["match"] = json!({ "ingestor": "alerts" }));
         assert_eq!(target(&any, &ended), Ok(None));
         assert_eq!(target(&any, &web), named("/web"));
@@ -364,19 +346,12 @@ mod tests {
         assert!(target(&when("event.details.missing == 1"), &web).is_err());
         let by = |text: &str| rule(|spec| spec["target"]["name"] = json!({ "expression": text }));
         assert_eq!(target(&by("event.details.deployment"), &web), named("/db"));
-        assert!(
-            target(&by("'../secrets/a'"), &web)
-                .unwrap_err()
-                .contains("no name")
-        );
+        let error = target(&by("'../secrets/a'"), &web).unwrap_err();
+        assert!(error.contains("no name"));
         let node = observation(|spec| spec["resource"]["kind"] = "Node".into());
-        assert!(
-            target(&rule(|_| {}), &node)
-                .unwrap_err()
-                .contains("about Node")
-        );
+        assert!(target(&plain, &node).unwrap_err().contains("about Node"));
         let elsewhere = observation(|spec| spec["resource"]["namespace"] = "bank".into());
-        assert!(target(&rule(|_| {}), &elsewhere).is_err());
+        assert!(target(&plain, &elsewhere).is_err());
         let listed = |names: &[&str]| rule(|spec| spec["target"]["namespaces"] = json!(names));
         assert_eq!(target(&listed(&["bank"]), &elsewhere), named("bank/web"));
         // The rule's own namespace counts only if it is listed, or if none is.
@@ -384,17 +359,15 @@ mod tests {
         for about in [&web, &nowhere] {
             assert!(target(&listed(&["bank"]), about).is_err());
             assert_eq!(target(&listed(&["bank", "shop"]), about), named("/web"));
-            assert_eq!(target(&rule(|_| {}), about), named("/web"));
+            assert_eq!(target(&plain, about), named("/web"));
         }
     }
 
     #[test]
     fn cluster_wide_target_ignores_namespace() {
         let rule = rule(|spec| spec["target"]["kind"] = "Node".into());
-        let node = observation(|spec| {
-            spec["resource"] =
-                json!({ "kind": "Node", "name": "worker", "namespace": "monitoring" });
-        });
+        let resource = json!({ "kind": "Node", "name": "worker", "namespace": "monitoring" });
+        let node = observation(|spec| spec["resource"] = resource);
         let compiled = Rule::new(&rule.spec).unwrap();
         assert!(compiled.target(&rule, &node, false).is_err());
         let target = compiled.target(&rule, &node, true).unwrap().unwrap();
@@ -415,30 +388,15 @@ mod tests {
         let rule = rule(|_| {});
         let open = |name: &str| made(&rule, name, json!({ "phase": "Proposed" }));
         let web = open("web").spec.target;
-        assert!(has_room(&rule, &web, [open("db")].iter(), NOW));
-        assert!(!has_room(&rule, &web, [open("web")].iter(), NOW));
-        let ended = |at: &str| {
-            [made(
-                &rule,
-                "web",
-                json!({ "phase": "Failed", "endedAt": at }),
-            )]
-        };
-        assert!(!has_room(
-            &rule,
-            &web,
-            ended("2025-12-31T23:55:00Z").iter(),
-            NOW
-        ));
-        assert!(has_room(
-            &rule,
-            &web,
-            ended("2025-12-31T23:45:00Z").iter(),
-            NOW
-        ));
+        let has_room = |all: &[ZenAgentRemediation]| has_room(&rule, &web, all.iter(), NOW);
+        assert!(has_room(&[open("db")]));
+        assert!(!has_room(&[open("web")]));
+        let ended = |at: &str| made(&rule, "web", json!({ "phase": "Failed", "endedAt": at }));
+        assert!(!has_room(&[ended("2025-12-31T23:55:00Z")]));
+        assert!(has_room(&[ended("2025-12-31T23:45:00Z")]));
         let many: Vec<_> = (0..20).map(|number| open(&format!("n{number}"))).collect();
-        assert!(!has_room(&rule, &web, many.iter(), NOW));
-        assert!(has_room(&rule, &web, many[1..].iter(), NOW));
+        assert!(!has_room(&many));
+        assert!(has_room(&many[1..]));
     }
 
     #[test]
@@ -448,10 +406,11 @@ mod tests {
             spec["perHour"] = 2.into();
         });
         let one = made(&rule, "web", json!({ "phase": "Proposed" }));
-        let begins = |rule: Option<&RemediationRule>, all: &[ZenAgentRemediation]| {
-            check_automatic_approval(&one, rule, all.iter(), NOW).map_err(|(reason, _)| reason)
+        let begins = |all: &[ZenAgentRemediation]| {
+            let checked = check_automatic_approval(&one, Some(&rule), all.iter(), NOW);
+            checked.map_err(|(reason, _)| reason)
         };
-        assert_eq!(begins(Some(&rule), &[]), Ok(()));
+        assert_eq!(begins(&[]), Ok(()));
         let mut changed = rule.clone();
         changed.metadata.generation = Some(2);
         let mut careful = rule.clone();
@@ -462,32 +421,20 @@ mod tests {
             (Some(&careful), "requires an approval"),
         ] {
             let (reason, why) = check_automatic_approval(&one, rule, [].iter(), NOW).unwrap_err();
-            assert!(
-                reason == "ApprovalRequired" && why.contains(expected),
-                "{why}"
-            );
+            assert_eq!(reason, "ApprovalRequired");
+            assert!(why.contains(expected), "{why}");
         }
         let begun = |name: &str, at: &str| made(&rule, name, json!({ "beganAt": at }));
         let recent = "2025-12-31T23:30:00Z";
         let two = [begun("a", recent), begun("b", recent)];
-        assert_eq!(begins(Some(&rule), &two[1..]), Ok(()));
-        assert_eq!(begins(Some(&rule), &two), Err("LimitReached"));
+        assert_eq!(begins(&two[1..]), Ok(()));
+        assert_eq!(begins(&two), Err("LimitReached"));
         let before = "2025-12-31T12:00:00Z";
-        assert_eq!(
-            begins(Some(&rule), &[begun("a", before), begun("b", recent)]),
-            Ok(())
-        );
-        assert_eq!(
-            begins(Some(&rule), &[begun("web", before)]),
-            Err("LimitReached")
-        );
+        assert_eq!(begins(&[begun("a", before), begun("b", recent)]), Ok(()));
+        assert_eq!(begins(&[begun("web", before)]), Err("LimitReached"));
         // Remediations that a person has approved don't count.
-        let approved = made(
-            &rule,
-            "web",
-            json!({ "beganAt": recent, "approvedBy": "me" }),
-        );
-        assert_eq!(begins(Some(&rule), &[approved]), Ok(()));
+        let approved = json!({ "beganAt": recent, "approvedBy": "me" });
+        assert_eq!(begins(&[made(&rule, "web", approved)]), Ok(()));
     }
 
     #[test]
@@ -497,11 +444,7 @@ mod tests {
         let one = remediation("a", &rule, Target::default(), &about);
         assert_eq!(one.spec.event["eventType"], "alert_firing");
         assert!(!one.spec.event.contains_key("details"));
-        assert!(
-            made(&rule, "web", Json::Null)
-                .spec
-                .event
-                .contains_key("details")
-        );
+        let small = made(&rule, "web", Json::Null);
+        assert!(small.spec.event.contains_key("details"));
     }
 }

@@ -25,11 +25,9 @@ const KEEP_FOR: Duration = Duration::from_hours(7 * 24);
 pub enum Step {
     /// Plan the change of the target, and show the plan in the remediation's status.
     Propose,
-    /// Begin the remediation, which somebody has approved, if its planned changes are still those that were
-    /// approved.
+    /// Begin the remediation that somebody has approved, if its planned changes are still the approved ones.
     Begin,
-    /// Begin the remediation if the `RemediationRule` that created it has approved it in advance, and the rule's
-    /// limits allow it now.
+    /// Begin the remediation if its rule has approved it in advance, and the rule's limits allow it now.
     AskRule,
     /// Change the target, unless that is done already.
     Change,
@@ -52,7 +50,7 @@ pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
     let status = remediation.status.as_ref().unwrap_or(&empty);
     let approval = remediation.spec.approval.as_ref();
     let is_spec_new = status.observed_generation != remediation.metadata.generation;
-    let decision = approval.filter(|_| is_spec_new).map(|one| one.decision);
+    let decision = approval.filter(|_| is_spec_new).map(|it| it.decision);
     let step_after = |at: Option<&String>, after: Duration, step: Step| {
         let at = time(at).unwrap_or(now);
         let due = at.plus(after);
@@ -62,6 +60,7 @@ pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
     let created_at = created_at.map_or(now, |at| Millis(at.0.as_millisecond()));
     let is_expired = |at: Millis| at.plus(EXPIRES_AFTER) <= now;
     let has_expired = |at: Option<&String>| time(at).is_some_and(is_expired);
+    let proposed_at = status.proposed_at.as_ref();
     match (status.phase, decision) {
         // Nobody watches what a rule has made, and people are told of what fails.
         (None, _) if is_expired(created_at) && remediation.spec.rule.is_some() => {
@@ -70,27 +69,22 @@ pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
         (None, _) if is_expired(created_at) => Step::End(Phase::Expired),
         (None, _) => Step::Propose,
         (Some(Phase::Proposed), Some(Decision::Approve)) => {
-            let proposed = time(status.proposed_at.as_ref());
-            if proposed.is_some_and(|at| at.plus(BEGIN_WITHIN) <= now) {
+            if time(proposed_at).is_some_and(|at| at.plus(BEGIN_WITHIN) <= now) {
                 Step::End(Phase::Failed)
             } else {
                 Step::Begin
             }
         }
         (Some(Phase::Proposed), Some(Decision::Deny)) => Step::End(Phase::Denied),
-        (Some(Phase::Proposed), None)
-            if awaits_rule(status) && !has_expired(status.proposed_at.as_ref()) =>
-        {
+        (Some(Phase::Proposed), None) if awaits_rule(status) && !has_expired(proposed_at) => {
             Step::AskRule
         }
+        // While its rule has yet to decide, nobody is asked. People are told of what fails.
+        (Some(Phase::Proposed), Some(Decision::Undo) | None) if awaits_rule(status) => {
+            step_after(proposed_at, EXPIRES_AFTER, Step::End(Phase::Failed))
+        }
         (Some(Phase::Proposed), Some(Decision::Undo) | None) => {
-            // While its rule has yet to decide, nobody is asked. People are told of what fails.
-            let phase = if awaits_rule(status) {
-                Phase::Failed
-            } else {
-                Phase::Expired
-            };
-            step_after(status.proposed_at.as_ref(), EXPIRES_AFTER, Step::End(phase))
+            step_after(proposed_at, EXPIRES_AFTER, Step::End(Phase::Expired))
         }
         (Some(Phase::Running), _) if status.changed_at.is_none() => {
             if has_expired(status.began_at.as_ref()) {
@@ -117,11 +111,8 @@ fn awaits_rule(status: &RemediationStatus) -> bool {
 /// yet to decide: then it stays `ByRule`, since otherwise the rule wouldn't be asked again.
 #[must_use]
 pub fn reason_to_wait(remediation: &ZenAgentRemediation, reason: &'static str) -> &'static str {
-    if remediation.status.as_ref().is_some_and(awaits_rule) {
-        BY_RULE
-    } else {
-        reason
-    }
+    let awaits_rule = remediation.status.as_ref().is_some_and(awaits_rule);
+    if awaits_rule { BY_RULE } else { reason }
 }
 
 /// Returns why a remediation ends in this phase without a change of its target. If something was missing, such as a
@@ -152,9 +143,8 @@ pub fn why_ended(remediation: &ZenAgentRemediation, phase: Phase) -> String {
 pub fn is_busy<'a>(uid: &str, mut others: impl Iterator<Item = &'a ZenAgentRemediation>) -> bool {
     others.any(|other| {
         let status = other.status.as_ref();
-        status.is_some_and(|status| {
-            status.phase == Some(Phase::Running) && status.target_uid.as_deref() == Some(uid)
-        })
+        let running = status.filter(|status| status.phase == Some(Phase::Running));
+        running.is_some_and(|status| status.target_uid.as_deref() == Some(uid))
     })
 }
 
@@ -175,48 +165,42 @@ mod tests {
 
     fn remediation(status: Value, decision: Option<&str>) -> ZenAgentRemediation {
         let approval = decision.map(|it| json!({ "decision": it, "plan": "p", "by": "me" }));
-        let mut object = json!({
+        let object = json!({
             "apiVersion": "zen.watcher.io/v1", "kind": "ZenAgentRemediation",
             "metadata": { "name": "a", "generation": 2 },
             "spec": {
                 "target": { "apiVersion": "v1", "kind": "Pod", "name": "web" },
-                "action": { "delete": {} },
+                "action": { "delete": {} }, "approval": approval,
             },
             "status": status,
         });
-        if let Some(approval) = approval {
-            object["spec"]["approval"] = approval;
-        }
         serde_json::from_value(object).unwrap()
     }
 
-    fn step(status: Value, decision: Option<&str>) -> Step {
-        next(&remediation(status, decision), NOW)
+    fn step(status: &Value, decision: Option<&str>) -> Step {
+        next(&remediation(status.clone(), decision), NOW)
     }
 
     #[test]
     fn a_decision_is_carried_out_once_and_in_its_phase() {
         let proposed = json!({ "phase": "Proposed", "proposedAt": "2026-01-01T00:00:00Z" });
         let waits = Step::Wait(NOW.plus(EXPIRES_AFTER));
-        assert_eq!(step(json!({}), Some("Approve")), Step::Propose);
-        assert_eq!(step(proposed.clone(), None), waits);
-        assert_eq!(step(proposed.clone(), Some("Approve")), Step::Begin);
-        assert_eq!(step(proposed.clone(), Some("Undo")), waits);
-        assert_eq!(
-            step(proposed.clone(), Some("Deny")),
-            Step::End(Phase::Denied)
-        );
+        assert_eq!(step(&json!({}), Some("Approve")), Step::Propose);
+        assert_eq!(step(&proposed, None), waits);
+        assert_eq!(step(&proposed, Some("Approve")), Step::Begin);
+        assert_eq!(step(&proposed, Some("Undo")), waits);
+        assert_eq!(step(&proposed, Some("Deny")), Step::End(Phase::Denied));
         // An approval of another plan was refused: it isn't looked at again.
         let mut refused = proposed;
         refused["observedGeneration"] = 2.into();
-        assert_eq!(step(refused, Some("Approve")), waits);
+        assert_eq!(step(&refused, Some("Approve")), waits);
         let running = json!({ "phase": "Running" });
-        assert_eq!(step(running, Some("Deny")), Step::Change);
+        assert_eq!(step(&running, Some("Deny")), Step::Change);
         let changed = json!({ "phase": "Running", "changedAt": "2026-01-01T00:00:00Z" });
-        assert_eq!(step(changed, None), Step::Verify);
+        assert_eq!(step(&changed, None), Step::Verify);
         let ended = json!({ "phase": "Failed", "endedAt": "2025-12-31T00:00:00Z" });
-        assert_eq!(step(ended.clone(), Some("Undo")), Step::Undo);
-        assert!(matches!(step(ended, None), Step::Wait(_)));
+        assert_eq!(step(&ended, Some("Undo")), Step::Undo);
+        assert!(matches!(step(&ended, None), Step::Wait(_)));
     }
 
     fn ready(reason: &str, message: &str) -> Value {
@@ -232,20 +216,17 @@ mod tests {
             "phase": "Proposed", "proposedAt": "2026-01-01T00:00:00Z",
             "conditions": [ready("ByRule", "")],
         });
-        assert_eq!(step(proposed.clone(), None), Step::AskRule);
+        assert_eq!(step(&proposed, None), Step::AskRule);
         // It is asked again after a failure.
         let one = remediation(proposed.clone(), None);
         assert_eq!(reason_to_wait(&one, "Unavailable"), BY_RULE);
         let one = remediation(json!({ "phase": "Running" }), None);
         assert_eq!(reason_to_wait(&one, "Unavailable"), "Unavailable");
-        assert_eq!(
-            step(proposed.clone(), Some("Deny")),
-            Step::End(Phase::Denied)
-        );
+        assert_eq!(step(&proposed, Some("Deny")), Step::End(Phase::Denied));
         // Nobody was asked in time, so it doesn't expire in silence.
         let mut late = proposed;
         late["proposedAt"] = "2025-12-31T00:00:00Z".into();
-        assert_eq!(step(late, None), Step::End(Phase::Failed));
+        assert_eq!(step(&late, None), Step::End(Phase::Failed));
     }
 
     #[test]
@@ -262,32 +243,29 @@ mod tests {
     #[test]
     fn each_phase_times_out() {
         let proposed = json!({ "phase": "Proposed", "proposedAt": "2025-12-31T00:00:00Z" });
-        assert_eq!(step(proposed, None), Step::End(Phase::Expired));
+        assert_eq!(step(&proposed, None), Step::End(Phase::Expired));
         let stuck = json!({ "phase": "Running", "beganAt": "2025-12-31T00:00:00Z" });
-        assert_eq!(step(stuck, None), Step::End(Phase::Failed));
+        assert_eq!(step(&stuck, None), Step::End(Phase::Failed));
         let ended = json!({ "phase": "Succeeded", "endedAt": "2025-12-25T00:00:00Z" });
-        assert_eq!(step(ended, None), Step::Remove);
+        assert_eq!(step(&ended, None), Step::Remove);
     }
 
     #[test]
     fn late_approval_leaves_a_day() {
         let proposed = |at: &str| json!({ "phase": "Proposed", "proposedAt": at });
         let late = proposed("2025-12-30T00:00:01Z");
-        assert_eq!(step(late, Some("Approve")), Step::Begin);
+        assert_eq!(step(&late, Some("Approve")), Step::Begin);
         let over = proposed("2025-12-30T00:00:00Z");
-        assert_eq!(step(over, Some("Approve")), Step::End(Phase::Failed));
+        assert_eq!(step(&over, Some("Approve")), Step::End(Phase::Failed));
     }
 
     #[test]
     fn expiry_repeats_the_last_message() {
         let why = |status: Value| why_ended(&remediation(status, None), Phase::Expired);
-        let forbidden = ready(
-            "Forbidden",
-            "# shop/zen-remediator may not get pods\nkind: Role",
-        );
+        let yaml = "# shop/zen-remediator may not get pods\nkind: Role";
         assert_eq!(
-            why(json!({ "conditions": [forbidden] })),
-            "# the change could not be made within 24 hours. The last message:\n# shop/zen-remediator may not get pods\nkind: Role"
+            why(json!({ "conditions": [ready("Forbidden", yaml)] })),
+            format!("# the change could not be made within 24 hours. The last message:\n{yaml}")
         );
         let shown = ready("ApprovalRequired", "zen-fabric approve shop/a");
         let shown = json!({ "phase": "Proposed", "conditions": [shown] });

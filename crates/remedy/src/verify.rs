@@ -4,8 +4,7 @@ use api::remediation::Verify;
 use cel::{Budget, DEPTH, Inputs, Program, Scope, Value, Variable};
 use serde_json::Value as Json;
 
-/// Maximum number of JSON values of a Kubernetes object that a remediation's `verify` expression can read. An
-/// object has 1.5 MiB at most.
+/// Maximum number of JSON values of an object that `verify` can read. An object has 1.5 MiB at most.
 const MAX_VALUES: usize = 1_000_000;
 
 /// Compiles the CEL expression that checks whether a remediation has helped.
@@ -67,19 +66,14 @@ mod tests {
     fn an_expression_reads_the_object() {
         let evaluate = |text: &str| {
             let verify = serde_json::from_value(json!({ "expression": text })).unwrap();
-            holds(
-                &compile(&verify).unwrap(),
-                &json!({ "status": { "ready": 3 } }),
-            )
+            let object = json!({ "status": { "ready": 3 } });
+            holds(&compile(&verify).unwrap(), &object)
         };
         assert_eq!(evaluate("object.status.?ready.orValue(0) >= 3"), Ok(true));
         assert_eq!(evaluate("object.status.ready > 3"), Ok(false));
         assert!(evaluate("object.status.missing > 3").is_err());
-        assert!(
-            evaluate("object.status.ready")
-                .unwrap_err()
-                .contains("not true")
-        );
+        let error = evaluate("object.status.ready").unwrap_err();
+        assert!(error.contains("not true"));
     }
 
     #[test]

@@ -5,19 +5,12 @@ use serde_json::json;
 use super::{Batching, Outbox, Rejection};
 use crate::{
     Digest, Item,
-    answer::Verdict::{self, Failed, Taken},
+    answer::Verdict::{self, Failed, Refused, Taken},
+    sample_item,
 };
 
 fn item(name: &str, severity: &str) -> Item {
-    let object = json!({
-        "apiVersion": "zen.watcher.io/v1", "kind": "Observation",
-        "metadata": { "namespace": "team", "name": name, "uid": name },
-        "spec": {
-            "source": "test", "category": "operations", "severity": severity,
-            "eventType": "test", "detectedAt": "2026-01-01T00:00:00Z",
-        },
-    });
-    Item::read(object.to_string().into()).unwrap()
+    sample_item(json!({ "/metadata/name": name, "/spec/severity": severity }))
 }
 
 fn names(digest: Option<Digest>) -> Vec<String> {
@@ -43,8 +36,7 @@ impl Bench {
         }
     }
 
-    /// Adds an Observation to the queue for each of these numbers. They stand for `resourceVersion`s, by which the
-    /// API server orders its changes.
+    /// Adds an Observation for each of these `resourceVersion`s, with that as its name and position.
     fn put(&mut self, versions: impl IntoIterator<Item = u32>) {
         for version in versions {
             self.outbox.put(item(&version.to_string(), "info"));
@@ -71,13 +63,11 @@ fn position_follows_accepted_messages() {
     bench.outbox.mark_position(1);
     assert_eq!(bench.outbox.take_progress(), Some(1), "nothing waits");
     bench.put([2, 3]);
-    assert_eq!(
-        (bench.next(), bench.outbox.take_progress()),
-        (vec!["2".to_owned()], None)
-    );
-    assert_eq!(bench.next(), Vec::<String>::new(), "one request at a time");
+    assert_eq!(bench.next(), ["2"]);
+    assert_eq!(bench.outbox.take_progress(), None);
+    assert!(bench.next().is_empty(), "one request at a time");
     bench.answer(Failed);
-    assert_eq!(bench.next(), Vec::<String>::new());
+    assert!(bench.next().is_empty());
     bench.wait();
     assert_eq!(bench.next(), ["2"]);
     bench.answer(Taken);
@@ -93,7 +83,7 @@ fn refused_observation_is_skipped() {
     let mut bench = Bench::new(Batching::Each(1));
     bench.put([1]);
     bench.next();
-    assert_eq!(bench.answer(Verdict::Refused), None);
+    assert_eq!(bench.answer(Refused), None);
     bench.put([2]);
     assert_eq!(bench.outbox.take_progress(), None);
     assert_eq!(bench.next(), ["2"], "it doesn't wait");
@@ -108,13 +98,11 @@ fn two_refusals_resend_both() {
     bench.put([1, 2]);
     for _ in 0..5 {
         assert_eq!(bench.next(), ["1"]);
-        assert_eq!(bench.answer(Verdict::Refused), None);
+        assert_eq!(bench.answer(Refused), None);
         assert_eq!(bench.next(), ["2"]);
-        assert_eq!(bench.answer(Verdict::Refused), None);
-        assert_eq!(
-            (bench.next(), bench.outbox.take_progress()),
-            (Vec::new(), None)
-        );
+        assert_eq!(bench.answer(Refused), None);
+        assert!(bench.next().is_empty());
+        assert_eq!(bench.outbox.take_progress(), None);
         bench.wait();
     }
     assert_eq!(bench.next(), ["1"]);
@@ -128,7 +116,7 @@ fn lone_refusal_is_retried_without_blocking() {
     bench.put([1]);
     for _ in 0..5 {
         assert_eq!(bench.next(), ["1"]);
-        bench.answer(Verdict::Refused);
+        bench.answer(Refused);
         assert!(bench.outbox.has_room(usize::MAX));
         bench.wait();
     }
@@ -139,8 +127,8 @@ fn a_refused_batch_is_sent_one_by_one() {
     let mut bench = Bench::new(Batching::Each(3));
     bench.put([1, 2, 3, 4]);
     assert_eq!(bench.next(), ["1", "2", "3"]);
-    bench.answer(Verdict::Refused);
-    for (name, verdict) in [("1", Taken), ("2", Verdict::Refused), ("3", Taken)] {
+    bench.answer(Refused);
+    for (name, verdict) in [("1", Taken), ("2", Refused), ("3", Taken)] {
         assert_eq!(bench.next(), [name]);
         bench.answer(verdict);
     }
@@ -187,21 +175,15 @@ fn a_queue_is_full_by_its_size_in_bytes() {
         item.body = vec![b' '; 600_000].into();
         item
     };
-    for (batching, count) in [
-        (Batching::Each(100), 3),
-        (Batching::Digest(Duration::ZERO), 9),
-    ] {
+    let chat = Batching::Digest(Duration::ZERO);
+    // A chat only counts the Observations that don't fit.
+    for (batching, count, has_room) in [(Batching::Each(100), 3, false), (chat, 9, true)] {
         let mut outbox = Outbox::<u32>::new(batching);
         for _ in 0..count {
             assert!(outbox.has_room(usize::MAX) && !outbox.has_room(outbox.bytes()));
             outbox.put(large());
         }
-        let is_chat = batching != Batching::Each(100);
-        assert_eq!(
-            outbox.has_room(usize::MAX),
-            is_chat,
-            "a chat counts the others"
-        );
+        assert_eq!(outbox.has_room(usize::MAX), has_room);
         let before = outbox.bytes();
         assert_eq!(outbox.next(any_instant()).unwrap().shown.len(), 1);
         assert_eq!(outbox.bytes(), before, "what is being sent counts");
@@ -219,7 +201,7 @@ fn chat_gets_one_digest() {
     bench.put(1..=30);
     bench.answer(Taken);
     assert_eq!(bench.outbox.take_progress(), Some(0));
-    assert_eq!(bench.next(), Vec::<String>::new());
+    assert!(bench.next().is_empty());
     assert!(bench.outbox.has_pending() && !bench.outbox.is_due(bench.now));
     bench.outbox.put(item("worst", "critical"));
     bench.outbox.mark_position(31);

@@ -26,12 +26,22 @@ const BOUNDS: Bounds = Bounds {
 
 /// DNS resolver for tests that finds every name at one address, and counts how often it was asked.
 #[derive(Debug)]
-struct FixedResolver(SocketAddr, AtomicUsize);
+struct FixedResolver {
+    address: SocketAddr,
+    lookups: AtomicUsize,
+}
+
+impl FixedResolver {
+    fn new(address: SocketAddr) -> Arc<Self> {
+        let lookups = AtomicUsize::new(0);
+        Arc::new(Self { address, lookups })
+    }
+}
 
 impl Resolve for FixedResolver {
     fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        self.1.fetch_add(1, Ordering::Relaxed);
-        Box::pin(std::future::ready(Ok(vec![self.0])))
+        self.lookups.fetch_add(1, Ordering::Relaxed);
+        Box::pin(std::future::ready(Ok(vec![self.address])))
     }
 }
 
@@ -52,19 +62,17 @@ impl Drop for World {
 fn response_for(path: &str) -> String {
     let redirect =
         |to: &str| format!("HTTP/1.1 302 Found\r\nlocation: {to}\r\ncontent-length: 0\r\n\r\n");
+    let ok = |rest: &str| format!("HTTP/1.1 200 OK\r\n{rest}");
     match path {
-        "/keys" | "/open" => "HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\nkeys".to_owned(),
-        "/until-closed" => "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\nkeys".to_owned(),
+        "/keys" | "/open" => ok("content-length: 4\r\n\r\nkeys"),
+        "/until-closed" => ok("connection: close\r\n\r\nkeys"),
         "/moved" => redirect("/keys"),
         "/moved-whole" => redirect("https://keys.example.test/keys"),
         "/away" => redirect("https://other.example.test/keys"),
         "/circle" => redirect("/circle"),
-        "/large" => format!(
-            "HTTP/1.1 200 OK\r\ncontent-length: 1001\r\n\r\n{}",
-            "x".repeat(1_001)
-        ),
-        "/endless" => format!("HTTP/1.1 200 OK\r\n\r\n{}", "x".repeat(100_000)),
-        "/cut" => "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nkeys".to_owned(),
+        "/large" => ok("content-length: 1001\r\n\r\n") + &"x".repeat(1_001),
+        "/endless" => ok("\r\n") + &"x".repeat(100_000),
+        "/cut" => ok("content-length: 9\r\n\r\nkeys"),
         _ => "HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n".to_owned(),
     }
 }
@@ -87,10 +95,7 @@ impl World {
         let address = listener.local_addr().unwrap();
         let connections = Arc::new(AtomicUsize::new(0));
         let counter = Arc::clone(&connections);
-        #[allow(
-            clippy::disallowed_methods,
-            reason = "a server that ends with its test"
-        )]
+        #[allow(clippy::disallowed_methods, reason = "it ends with its test")]
         let server = tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
                 counter.fetch_add(1, Ordering::Relaxed);
@@ -102,11 +107,9 @@ impl World {
                     && stream.read_buf(&mut head).await.unwrap_or(0) > 0
                 {}
                 let head = String::from_utf8(head).unwrap();
-                let host = head
-                    .lines()
-                    .any(|line| line.eq_ignore_ascii_case("host: keys.example.test"));
+                let has_host = head.to_lowercase().contains("\nhost: keys.example.test\r");
                 let path = head.split(' ').nth(1).unwrap_or_default();
-                if path == "/silent" || !host {
+                if path == "/silent" || !has_host {
                     std::future::pending::<()>().await;
                 }
                 drop(stream.write_all(response_for(path).as_bytes()).await);
@@ -119,7 +122,7 @@ impl World {
         });
         Self {
             ca,
-            resolver: Arc::new(FixedResolver(address, AtomicUsize::new(0))),
+            resolver: FixedResolver::new(address),
             connections,
             server,
         }
@@ -173,24 +176,13 @@ async fn unlisted_address_is_never_connected() {
     let world = World::new().await;
     for allowed in [&[][..], &["10.0.0.0/8"], &["127.0.0.2/32"]] {
         let error = get(&world.guard(allowed), "/keys").await.unwrap_err();
-        assert!(
-            matches!(
-                error,
-                Error::Refused {
-                    range: "a loopback",
-                    ..
-                }
-            ),
-            "{error}"
-        );
-        assert!(!error.to_string().contains("127."), "{error}");
+        let text = error.to_string();
+        assert!(text.contains("has a loopback address"), "{text}");
+        assert!(!text.contains("127."), "{text}");
     }
     assert_eq!(world.connections(), 0);
-    assert_eq!(
-        world.resolver.1.load(Ordering::Relaxed),
-        3,
-        "each name is resolved once"
-    );
+    let lookups = world.resolver.lookups.load(Ordering::Relaxed);
+    assert_eq!(lookups, 3, "each name is resolved once");
 }
 
 #[tokio::test]
@@ -244,9 +236,8 @@ async fn metadata_services_are_refused_in_open_networks() {
     let permits = async |address: &str| {
         let address = SocketAddr::new(address.parse().unwrap(), 443);
         let guard = Guard::new(Options {
-            allowed: Vec::new(),
-            ca: None,
-            resolver: Arc::new(FixedResolver(address, AtomicUsize::new(0))),
+            resolver: FixedResolver::new(address),
+            ..Options::default()
         });
         guard.allowed_addresses(&target, &open).await.is_ok()
     };
