@@ -1,5 +1,4 @@
-//! Defines the requests of a source to the API server, the possible failures, and the state of the source. It has
-//! only data types.
+//! Defines the requests of a source to the API server, the possible failures, and the state of the source.
 
 use std::time::Duration;
 
@@ -7,7 +6,7 @@ use std::time::Duration;
 use crate::Feed;
 use crate::Version;
 
-/// A request that a source, which follows the objects of one kind, sends to the API server.
+/// A request of a source to the API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ask {
     /// Asks for any one object, to learn the current `resourceVersion`. The answer goes to [`Feed::on_current_version`].
@@ -17,8 +16,7 @@ pub enum Ask {
         limit: usize,
         token: Option<Box<str>>,
     },
-    /// Asks for a page of the list of objects as it was at an earlier `resourceVersion`. The answer goes to
-    /// [`Feed::on_earlier_page`].
+    /// Asks for a page of the list as it was at an earlier version. The answer goes to [`Feed::on_earlier_page`].
     Past {
         version: Version,
         limit: usize,
@@ -34,11 +32,9 @@ pub enum Ask {
 /// Why a source got no usable answer from the API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// 410: the API server has dropped the requested version or list. For a list there may be a token to go on
-    /// with.
+    /// 410: the API server has dropped the requested version or list. A list may go on with the `token`.
     Forgotten { token: Option<Box<str>> },
-    /// 403: the right or the kind is missing; API servers say the same for both. `missing` is the verb that was
-    /// denied.
+    /// 403: the right or the kind is missing; API servers say the same for both. `missing` is the denied verb.
     Denied { missing: &'static str },
     /// The answer is longer than [`LONGEST_PAGE`](crate::LONGEST_PAGE), and was not read to its end.
     TooLong,
@@ -65,7 +61,7 @@ pub enum Found {
     },
 }
 
-/// Why a source, which follows objects or logs of the cluster, makes no progress.
+/// Why a source makes no progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trouble {
     /// The right for this verb is missing. The verb `get` is only needed for logs.
@@ -84,14 +80,13 @@ pub enum Trouble {
     Full(String),
     /// No gateway accepts events from the source at present.
     NoGateway(String),
-    /// The gateways don't have the Ingestor's current mapping yet: the rules by which its events become
-    /// Observations.
+    /// The gateways don't have the Ingestor's current mapping yet.
     NoMapping(String),
     /// Every gateway is of a release that takes no events from inside the cluster.
     OldGateway(String),
 }
 
-/// State of a source, which follows objects or logs of the cluster.
+/// State of a source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FeedState {
     /// The API server hasn't answered yet since this core began to follow the Ingestor's objects or logs.

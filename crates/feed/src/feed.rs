@@ -16,7 +16,7 @@
 
 mod list;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod watch;
 
 use std::time::{Duration, Instant};
@@ -29,8 +29,7 @@ use crate::{
     REPORT_REFUSALS_FROM, Scope, Trouble, Version, WatchPosition, backoff, sweep::Sweep,
 };
 
-/// Maximum number of objects in a page of a list and in a batch for the journal, as in the lists of Kubernetes' own
-/// clients.
+/// Maximum number of objects in a page and in a batch for the journal, as in Kubernetes' own clients.
 pub const MOST_OBJECTS: usize = 500;
 
 /// Size of a full batch of objects for the journal, in bytes. Pages of lists are made about as large:
@@ -46,8 +45,7 @@ pub const LONGEST_PAGE: usize = 16 * 1024 * 1024;
 /// If a page of a list was too long to read, the next try asks for a page with this many times fewer objects.
 const PAGE_SHRINK_FACTOR: usize = 4;
 
-/// Number of objects in the first page of a list, which is small since the largest objects have 1.5 MiB. The size
-/// of its objects determines the next pages.
+/// The first page is small, since the largest objects have 1.5 MiB. The size of its objects determines the next pages.
 const FIRST_PAGE_LIMIT: usize = 16;
 
 /// How long a source asks the API server to keep a watch open. An open watch goes on after the right to it is
@@ -66,33 +64,26 @@ const JOURNAL_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Durat
 /// that the source goes on soon after somebody has granted the right.
 const STALLED_WAIT: Duration = Duration::from_secs(10);
 
-/// Number of successive failures of the API server from which the source's status reports them. Fewer mostly end by
-/// themselves.
+/// Number of successive failures of the API server from which the status reports them. Fewer mostly end by themselves.
 const REPORT_FAILURES_FROM: u32 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// The next request asks the API server for the current `resourceVersion` of the followed objects.
+    /// The next request asks for the current `resourceVersion`.
     GetVersion,
-    /// The source has to continue from the position `read`: with the next page of a list, or with a watch.
+    /// The next request continues from `Feed::position`: with the next page of a list, or with a watch.
     Continue,
-    /// The source has to ask whether the API server has the kind at all, since the server denied this verb.
+    /// The next request asks whether the API server has the kind at all, since it has denied this verb.
     Discover(&'static str),
-    /// The source waits for the API server's answer whether it has the kind.
     AwaitsDiscovery(&'static str),
-    /// Awaits a page of an earlier list of the followed objects, which the API server may still have. Objects that
-    /// are in it and not in the current list were deleted.
     AwaitsEarlierPage,
-    /// Awaits the API server's answer to a request for the current `resourceVersion`, for a page of the current
-    /// list, or for a watch.
+    /// Awaits the current `resourceVersion`, a page of the current list, or the beginning of a watch.
     AwaitsAnswer,
     Watching {
         opened_at: Instant,
-        /// True if the API server has sent anything through this watch yet.
         has_events: bool,
     },
-    /// The source waits until this time. Then it begins again, by asking for the API server's current
-    /// `resourceVersion`.
+    /// Waits until this time, and then begins again with `GetVersion`.
     Waiting(Instant),
 }
 
@@ -114,56 +105,41 @@ struct Buffer {
 pub struct Feed {
     following: Following,
     progress: Progress,
-    /// Position at which another core stopped following the objects, and from which this core continues; `None`:
-    /// there was no other core. That core may have sent a few later changes to the journal, too, but nobody knows
-    /// which.
+    /// Position at which another core stopped. That core may have sent a few later changes, but nobody knows which.
     inherited_position: Option<WatchPosition>,
-    /// Position up to which the source has read the changes of its objects; `None`: it has read nothing yet.
+    /// Position up to which changes were read; `None`: nothing was read yet.
     position: Option<WatchPosition>,
-    /// Last time at which this core knew all changes of the followed objects. If some were missed, it stays the
-    /// same while a list is read to catch up.
+    /// Last time at which this core knew all changes. It stays the same while a list is read to catch up.
     complete_at: Option<Millis>,
     step: Step,
     buffer: Buffer,
-    /// Batch of objects that is being sent to the journal: how many there are, and how far the source has read once
-    /// the journal has stored them.
+    /// Batch that is being sent to the journal: its number of objects, and the position after it.
     in_flight: Option<(u64, Option<Checkpoint>)>,
-    /// How many objects the next page of a list may have.
     page_limit: usize,
-    /// True if it was already recorded for the current list that changes before it were missed. So they count as a
-    /// single gap, a period in which events may be missing, and not as one for each page.
+    /// True if a gap was recorded for the current list, so that its pages don't count as one gap each.
     is_gap_recorded: bool,
     /// Finds deleted objects: those in an earlier list that aren't in the list that is being read. Until that is
     /// done, `progress` doesn't change, so that another core would begin with this list again.
     sweep: Option<Sweep>,
-    /// `resourceVersion` of an earlier list of the objects with which the current one needn't be compared any more
-    /// to find deleted objects: all were found, or the API server doesn't have the earlier list any more.
+    /// Version of an earlier list whose sweep is over: it is done, or the API server has dropped that list.
     swept_version: Option<Version>,
-    /// Position from which to follow further changes, once the current list has been read to its end. Set only
-    /// while it is still being compared with an earlier list to find deleted objects.
+    /// Position from which to watch. Set if the current list is read to its end while its sweep still runs.
     after_sweep: Option<WatchPosition>,
-    /// True if the API server has answered anything since this core began to follow the Ingestor's objects.
+    /// True if the API server has answered anything yet.
     has_answered: bool,
-    /// `resourceVersion` that the API server last named as the current one of the followed objects.
+    /// `resourceVersion` that the API server last named as its current one.
     server_version: Version,
-    /// True if the API server has allowed this source to watch its objects, as far as is known.
     is_watch_granted: bool,
-    /// Why the Ingestor's objects can't be followed, such as a missing right or an API server that doesn't answer.
-    /// `None`: nothing is in the way.
     api_trouble: Option<Trouble>,
-    /// Why the journal doesn't take the changed objects as events; `None`: it does.
     journal_trouble: Option<Trouble>,
-    /// Number of failed requests to the API server in a row. The next two fields also count failures in a row:
-    /// `refusals` the batches that the journal didn't take, and `forgotten` the requests for changes or lists that
-    /// the API server didn't have any more.
+    /// The next three count failures in a row. `expirations` are answers with 410.
     api_failures: u32,
     journal_failures: u32,
     expirations: u32,
 }
 
 impl Feed {
-    /// Creates a `Feed`, which follows the Kubernetes objects of one kind. It continues from `progress`, which says
-    /// how far their changes were read before, maybe by another core.
+    /// Creates a feed that continues from `progress`, which may be that of another core.
     #[must_use]
     pub fn new(following: Following, progress: Progress) -> Self {
         let is_new = progress.place.is_none();
@@ -193,10 +169,7 @@ impl Feed {
         }
     }
 
-    // === what to do ===
-
-    /// Returns the next request for the API server, if one is due. The caller must pass in its answer before it
-    /// gets another request.
+    /// Returns the next request for the API server, if one is due. There is no other before its answer is passed in.
     pub fn next_request(&mut self, now: Instant) -> Option<Ask> {
         if let Step::Waiting(until) = self.step
             && until <= now
@@ -213,22 +186,16 @@ impl Feed {
                 Some(Ask::Watch(version))
             }
             // Pages are read one at a time: the objects of the last one must be on their way to the journal.
-            (Step::Continue, Some(WatchPosition::Within(list))) => {
-                let is_drained = self.buffer.objects.is_empty();
-                is_drained.then(|| self.next_page_request(&list))
+            (Step::Continue, Some(WatchPosition::Within(list)))
+                if self.buffer.objects.is_empty() =>
+            {
+                Some(self.next_page_request(&list))
             }
             (Step::Discover(verb), _) => {
                 self.step = Step::AwaitsDiscovery(verb);
                 Some(Ask::Find)
             }
-            (
-                Step::AwaitsDiscovery(_)
-                | Step::AwaitsEarlierPage
-                | Step::AwaitsAnswer
-                | Step::Watching { .. }
-                | Step::Waiting(_),
-                _,
-            ) => None,
+            _ => None,
         }
     }
 
@@ -250,38 +217,23 @@ impl Feed {
         self.buffer.objects.len() < MOST_OBJECTS && self.buffer.bytes < MOST_BYTES
     }
 
-    /// Returns the next changed objects, which the journal is to store as events, in their order. `None`: there are
-    /// none, or the journal hasn't answered the previous batch yet.
+    /// Returns the next objects for the journal. `None`: there are none, or the previous batch has no answer yet.
     pub fn take_batch(&mut self) -> Option<Vec<Object>> {
         if self.in_flight.is_some() || self.buffer.objects.is_empty() {
             return None;
         }
-        let Buffer {
-            objects,
-            checkpoint,
-            ..
-        } = std::mem::take(&mut self.buffer);
-        self.in_flight = Some((u64::try_from(objects.len()).unwrap_or(u64::MAX), checkpoint));
-        Some(objects)
+        let buffer = std::mem::take(&mut self.buffer);
+        self.in_flight = Some((buffer.objects.len() as u64, buffer.checkpoint));
+        Some(buffer.objects)
     }
 
-    /// Returns when to call `on_tick` and then `next_request`, even if the API server sends nothing until then. The first
-    /// checks how long a watch has been open, and the second returns the next request. `None`: there is no such
-    /// time.
+    /// Returns when to call `on_tick` and `next_request`, even if the API server sends nothing until then.
     #[must_use]
     pub fn next_wakeup(&self) -> Option<Instant> {
-        match self.step {
-            Step::Waiting(until) => Some(until),
-            Step::Watching { opened_at, .. } if !self.is_watch_granted => {
-                opened_at.checked_add(GRANTED_AFTER)
-            }
-            Step::GetVersion
-            | Step::Continue
-            | Step::Discover(_)
-            | Step::AwaitsDiscovery(_)
-            | Step::AwaitsEarlierPage
-            | Step::AwaitsAnswer
-            | Step::Watching { .. } => None,
+        match (self.step, self.is_watch_granted) {
+            (Step::Waiting(until), _) => Some(until),
+            (Step::Watching { opened_at, .. }, false) => opened_at.checked_add(GRANTED_AFTER),
+            _ => None,
         }
     }
 
@@ -291,20 +243,17 @@ impl Feed {
         !self.buffer.objects.is_empty()
     }
 
-    /// Returns the position up to which the journal has all changes of the followed objects, so that another core
-    /// can continue from there. It comes with the number of changes that were sent, and of periods in which some
-    /// may have been missed.
+    /// Returns up to where the journal has all changes, so that another core can continue from there.
     #[must_use]
     pub const fn progress(&self) -> &Progress {
         &self.progress
     }
 
+    /// Returns whether the source is up to date, catches up, or is held up by some trouble.
     #[must_use]
     pub fn standing(&self) -> FeedState {
-        match (
-            self.api_trouble.as_ref().or(self.journal_trouble.as_ref()),
-            self.step,
-        ) {
+        let trouble = self.api_trouble.as_ref().or(self.journal_trouble.as_ref());
+        match (trouble, self.step) {
             (Some(trouble), _) => FeedState::Stands(trouble.clone()),
             (None, Step::Watching { .. }) if self.is_watch_granted => FeedState::Follows,
             (None, _) if self.has_answered => FeedState::CatchesUp,
@@ -312,15 +261,12 @@ impl Feed {
         }
     }
 
-    // === answers of the API server ===
-
     /// Processes the answer to [`Ask::GetVersion`]: the API server's current `resourceVersion`.
     pub fn on_current_version(&mut self, now: Now, version: Version) {
         self.has_answered = true;
         self.server_version = version;
         self.step = Step::Continue;
-        let newest_seen = self.position.as_ref().map_or(0, WatchPosition::newest);
-        let was_restored = newest_seen > version;
+        let was_restored = self.resume_version() > version;
         if was_restored {
             self.record_gap(now, Missed::Restored);
             self.reset_sweep();
@@ -386,10 +332,7 @@ impl Feed {
         self.stall(now, trouble);
     }
 
-    // === answers of the journal ===
-
-    /// Records that the journal has stored the batch of objects, except `too_large` ones that are larger than an
-    /// event may be.
+    /// Records that the journal has stored the batch, except for so many objects that are `too_large` for an event.
     pub fn on_appended(&mut self, now: Now, too_large: u64) {
         if too_large > 0 {
             self.record_gap(now, Missed::TooLarge);
@@ -402,8 +345,7 @@ impl Feed {
         }
     }
 
-    /// Handles a batch of objects that the journal didn't take, or not all of it. Everything that was read ahead is
-    /// dropped, and read again later.
+    /// Handles a batch that the journal didn't take in full. Whatever was read ahead is dropped, and read again later.
     pub fn on_append_failed(&mut self, now: Now, trouble: Trouble, jitter: f64) {
         self.in_flight = None;
         self.buffer = Buffer::default();
@@ -418,27 +360,24 @@ impl Feed {
         self.step = Step::Waiting(now.instant + wait);
     }
 
-    // === progress ===
-
     fn buffer_object(&mut self, object: Object) {
         self.buffer.bytes += object.body.len();
         self.buffer.objects.push(object);
     }
 
+    /// Records that changes were read up to `position`. It is committed once the journal has the buffered objects.
     fn advance_to(&mut self, now: Now, position: WatchPosition) {
-        let is_catching_up =
-            matches!(&position, WatchPosition::Within(list) if list.above.is_some());
-        let time = self
-            .complete_at
-            .filter(|_| is_catching_up)
-            .unwrap_or(now.wall);
+        let time = match (&position, self.complete_at) {
+            // A list that catches up isn't complete before its end.
+            (WatchPosition::Within(list), Some(time)) if list.above.is_some() => time,
+            _ => now.wall,
+        };
         (self.position, self.complete_at) = (Some(position.clone()), Some(time));
         self.buffer.checkpoint = Some((position, time));
         self.commit_if_idle();
     }
 
-    /// Moves `progress` to the position up to which the source has read, if no object before it still waits for the
-    /// journal.
+    /// Commits the position up to which changes were read, if no object before it still waits for the journal.
     fn commit_if_idle(&mut self) {
         if self.in_flight.is_none()
             && self.buffer.objects.is_empty()
@@ -455,6 +394,7 @@ impl Feed {
         }
     }
 
+    /// Records that changes since the last commit may be missing, as a new gap or by extending the last one.
     fn record_gap(&mut self, now: Now, missed: Missed) {
         let gap = Gap {
             missed,
@@ -471,6 +411,7 @@ impl Feed {
         self.progress.gap = Some(gap);
     }
 
+    /// Reports a trouble that only people can end, and waits before the next try.
     fn stall(&mut self, now: Now, trouble: Trouble) {
         self.api_trouble = Some(trouble);
         self.step = Step::Waiting(now.instant + STALLED_WAIT);

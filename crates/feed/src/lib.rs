@@ -28,11 +28,7 @@ pub use feed::{Feed, LONGEST_PAGE, MOST_BYTES, MOST_OBJECTS, WATCH};
 pub use object::{Object, Page, Unreadable, WatchEvent};
 pub use position::{Following, Gap, Initial, List, Missed, Now, Progress, Scope, WatchPosition};
 
-#[doc(hidden)]
-pub use self::{FeedState as Standing, WatchEvent as Change, WatchPosition as Place};
-
-/// How often in a row the journal must refuse events of an Ingestor's objects or logs before the Ingestor's status
-/// reports it. A single refusal mostly ends by itself.
+/// Number of successive refusals of the journal from which the status reports them. One mostly ends by itself.
 const REPORT_REFUSALS_FROM: u32 = 2;
 
 /// Returns how long a source waits after so many `failures` in a row. The wait doubles, with a quarter of jitter,

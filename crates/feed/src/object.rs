@@ -26,8 +26,7 @@ pub struct Object {
 }
 
 impl Object {
-    /// Returns the id of the event that this version of the object becomes. Each version is an event of its own,
-    /// and so is the deletion.
+    /// Returns the id of the event that this version, or the deletion, of the object becomes.
     #[must_use]
     pub fn id(&self) -> String {
         if self.gone {
@@ -178,9 +177,8 @@ pub fn change(line: &[u8]) -> Result<WatchEvent, Unreadable> {
     Ok(match event.kind.as_str() {
         "BOOKMARK" => {
             let bookmark: WireObject = serde_json::from_str(event.object.get())?;
-            WatchEvent::Bookmark(parse_version(
-                bookmark.metadata.resource_version.unwrap_or_default(),
-            )?)
+            let version = bookmark.metadata.resource_version.unwrap_or_default();
+            WatchEvent::Bookmark(parse_version(version)?)
         }
         "ERROR" => {
             let status: WireStatus = serde_json::from_str(event.object.get())?;
@@ -293,25 +291,19 @@ mod tests {
                 "data": { "k\"ey": "\u{e4}\n" },
             })
         );
-        let keys = page
-            .objects
-            .iter()
-            .map(|object| (&*object.key, object.id()));
-        let ids = ["object/u1/7", "object/u2/8"].map(str::to_owned);
-        assert!(keys.eq(["n/a", ""].into_iter().zip(ids)));
-        let second = &page.objects[1];
-        assert_eq!((&*second.uid, second.version), ("u2", 8));
+        let [first, second] = &page.objects[..] else {
+            panic!("{page:?}")
+        };
+        assert_eq!((&*first.key, &*first.id()), ("n/a", "object/u1/7"));
+        assert_eq!((&*second.key, &*second.id()), ("", "object/u2/8"));
         assert_eq!(parsed(second)["kind"], "Other");
     }
 
     #[test]
     fn empty_last_page_is_parsed() {
         let list = br#"{"metadata":{"resourceVersion":"5","continue":""},"items":null}"#;
-        let empty = Page {
-            version: 5,
-            ..Page::default()
-        };
-        assert_eq!(page(list).unwrap(), empty);
+        let page = page(list).unwrap();
+        assert_eq!((page.objects.len(), page.version, page.next), (0, 5, None));
     }
 
     #[test]
@@ -323,16 +315,12 @@ mod tests {
         let read = |text: &str| change(text.as_bytes()).unwrap();
         assert!(matches!(read(&line("ADDED")), WatchEvent::Added(one) if one.version == 9));
         assert!(matches!(read(&line("MODIFIED")), WatchEvent::Put(one) if one.version == 9));
-        assert!(
-            matches!(read(&line("DELETED")), WatchEvent::Gone(one) if one.id() == "object/u/deleted")
-        );
+        let deleted = read(&line("DELETED"));
+        assert!(matches!(deleted, WatchEvent::Gone(one) if one.id() == "object/u/deleted"));
         assert_eq!(read(&line("BOOKMARK")), WatchEvent::Bookmark(9));
         let gone = r#"{"type":"ERROR","object":{"kind":"Status","code":410,"message":"too old"}}"#;
-        let expected = WatchEvent::Error {
-            code: 410,
-            message: "too old".to_owned(),
-        };
-        assert_eq!(read(gone), expected);
+        let (code, message) = (410, "too old".to_owned());
+        assert_eq!(read(gone), WatchEvent::Error { code, message });
     }
 
     #[test]
@@ -341,10 +329,8 @@ mod tests {
             let line = json!({ "type": "ADDED", "object": { "metadata": metadata } });
             change(line.to_string().as_bytes()).unwrap_err()
         };
-        assert!(matches!(
-            error_for(json!({ "resourceVersion": "9" })),
-            Unreadable::NoUid
-        ));
+        let no_uid = error_for(json!({ "resourceVersion": "9" }));
+        assert!(matches!(no_uid, Unreadable::NoUid));
         let odd = error_for(json!({ "uid": "u", "resourceVersion": "1:2" }));
         assert!(matches!(odd, Unreadable::Version(text) if text == "1:2"));
     }

@@ -6,13 +6,10 @@ use serde::{Deserialize, de::IgnoredAny};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ContainerLog {
     pub(crate) container: Box<str>,
-    /// How often the container was restarted. Each run of the container has a log of its own, and the logs of the
-    /// last two runs can be read.
+    /// Each run of the container has a log of its own, and the logs of the last two runs can be read.
     pub(crate) restarts: u32,
-    /// True if the container runs, so that its log may get more lines.
     pub(crate) is_running: bool,
-    /// True if the log of the container's previous run can be read, and may have lines that are new enough to
-    /// become events.
+    /// True if the log of the previous run can be read, and may have lines that are new enough to become events.
     pub(crate) has_previous: bool,
     /// When the container's present run began, in seconds since 1970; `None`: the Pod's status doesn't say so.
     pub(crate) started_at: Option<i64>,
@@ -21,8 +18,7 @@ pub(crate) struct ContainerLog {
 }
 
 impl ContainerLog {
-    /// Returns whether a log line of this time can only come from the container's present run, and not from an
-    /// earlier one.
+    /// Returns whether a log line of this time can only come from the container's current run.
     pub(crate) fn is_from_current_run(&self, nanos: i64) -> bool {
         // The beginning is given without its fraction of a second.
         self.started_at
@@ -43,15 +39,11 @@ struct Metadata {
 }
 
 #[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(default, rename_all = "camelCase")]
 struct Status {
-    #[serde(default)]
     phase: Box<str>,
-    #[serde(default)]
     init_container_statuses: Vec<Container>,
-    #[serde(default)]
     container_statuses: Vec<Container>,
-    #[serde(default)]
     ephemeral_container_statuses: Vec<Container>,
 }
 
@@ -98,33 +90,27 @@ pub(crate) fn parse(body: &[u8], since: i64) -> Option<PodLogs> {
     let pod: Pod = serde_json::from_slice(body).ok()?;
     let status = pod.status;
     let is_finished = matches!(&*status.phase, "Succeeded" | "Failed");
-    let init = status.init_container_statuses.into_iter();
-    let others = [
-        status.container_statuses,
-        status.ephemeral_container_statuses,
-    ];
-    let init = init.map(|container| (container, true));
-    let all = init.chain(
-        others
-            .into_iter()
-            .flatten()
-            .map(|container| (container, false)),
-    );
-    let logs = all
-        .filter_map(|(container, is_init)| container_log(container, is_init, is_finished, since));
+    let mut containers = Vec::new();
+    for (statuses, is_init) in [
+        (status.init_container_statuses, true),
+        (status.container_statuses, false),
+        (status.ephemeral_container_statuses, false),
+    ] {
+        let log = |status| container_log(status, is_init, is_finished, since);
+        containers.extend(statuses.into_iter().filter_map(log));
+    }
     Some(PodLogs {
         name: pod.metadata.name,
         is_finished,
-        containers: logs.collect(),
+        containers,
     })
 }
 
-/// Returns the log of a container, if it may have lines that are new enough to become events. `is_init` marks an
-/// init container, after whose success the others begin.
+/// Returns the log of a container, unless the container has none, or has ended for good before `since`.
 fn container_log(
     status: Container,
     is_init: bool,
-    is_over: bool,
+    is_pod_finished: bool,
     since: i64,
 ) -> Option<ContainerLog> {
     let is_recent = |run: &Run| run.finished_at.is_none_or(|at| at.as_second() >= since);
@@ -134,10 +120,10 @@ fn container_log(
         terminated,
     } = status.state;
     let previous = status.last_state.terminated;
-    let is_over = terminated
-        .as_ref()
-        .is_some_and(|end| is_over || (is_init && end.exit_code == 0));
-    if is_over && !terminated.as_ref().is_some_and(is_recent) {
+    // An init container that has succeeded isn't started again.
+    let is_final = |run: &Run| is_pod_finished || (is_init && run.exit_code == 0);
+    let is_finished = terminated.as_ref().is_some_and(is_final);
+    if is_finished && !terminated.as_ref().is_some_and(is_recent) {
         return None;
     }
     // A container that waits to be started again still shows the log of its last run.
@@ -150,7 +136,7 @@ fn container_log(
         is_running,
         has_previous: previous.as_ref().is_some_and(is_recent) && waiting.is_none(),
         started_at: started_at.map(jiff::Timestamp::as_second),
-        is_finished: is_over,
+        is_finished,
     })
 }
 
@@ -160,64 +146,50 @@ mod tests {
 
     use super::*;
 
-    fn logs_in_state(state: Value, last: Value) -> Vec<ContainerLog> {
-        let pod = json!({
-            "metadata": { "name": "web", "uid": "u" },
-            "status": { "containerStatuses": [
-                { "name": "a", "restartCount": 2, "state": state, "lastState": last },
-            ] },
-        });
-        let shown = parse(pod.to_string().as_bytes(), 1_767_225_600).unwrap();
-        shown.containers
+    /// Returns the log of a Pod's only container, which has this `status` in the list `field`.
+    fn parse_log(phase: &str, field: &str, status: Value) -> Option<ContainerLog> {
+        let status = json!({ "phase": phase, field: [status] });
+        let pod = json!({ "metadata": { "name": "web" }, "status": status });
+        let pod = parse(pod.to_string().as_bytes(), 1_767_225_600).unwrap();
+        pod.containers.into_iter().next()
     }
 
     #[test]
     fn which_logs_a_container_has() {
-        let logged = |runs, has_previous| {
-            let container = "a".into();
-            vec![ContainerLog {
-                container,
-                restarts: 2,
-                is_running: runs,
-                has_previous,
-                started_at: None,
-                is_finished: false,
-            }]
+        let log = |is_running, has_previous| ContainerLog {
+            container: "a".into(),
+            restarts: 2,
+            is_running,
+            has_previous,
+            started_at: None,
+            is_finished: false,
         };
         let (running, ended) = (json!({ "running": {} }), json!({ "terminated": {} }));
         let waiting = json!({ "waiting": { "reason": "CrashLoopBackOff" } });
-        assert_eq!(
-            logs_in_state(running.clone(), json!({})),
-            logged(true, false)
-        );
-        assert_eq!(
-            logs_in_state(running.clone(), ended.clone()),
-            logged(true, true)
-        );
-        for (at, counts) in [
-            ("2025-12-31T23:59:59Z", false),
-            ("2026-01-01T00:00:00Z", true),
+        let ended_before = json!({ "terminated": { "finishedAt": "2025-12-31T23:59:59Z" } });
+        let ended_since = json!({ "terminated": { "finishedAt": "2026-01-01T00:00:00Z" } });
+        for (state, last, expected) in [
+            (&running, &json!({}), Some(log(true, false))),
+            (&running, &ended, Some(log(true, true))),
+            (&running, &ended_before, Some(log(true, false))),
+            (&running, &ended_since, Some(log(true, true))),
+            (&ended, &ended, Some(log(false, true))),
+            (&waiting, &ended, Some(log(false, false))),
+            (&waiting, &json!({}), None),
         ] {
-            let last = json!({ "terminated": { "finishedAt": at } });
-            assert_eq!(logs_in_state(running.clone(), last), logged(true, counts));
+            let status =
+                json!({ "name": "a", "restartCount": 2, "state": state, "lastState": last });
+            assert_eq!(parse_log("", "containerStatuses", status), expected);
         }
-        assert_eq!(
-            logs_in_state(ended.clone(), ended.clone()),
-            logged(false, true)
-        );
-        assert_eq!(logs_in_state(waiting.clone(), ended), logged(false, false));
-        assert_eq!(logs_in_state(waiting, json!({})), []);
     }
 
     #[test]
     fn which_containers_are_not_started_again() {
         let end = |code, at: &str| json!({ "terminated": { "exitCode": code, "finishedAt": at } });
         let (before, after) = ("2025-12-31T23:59:59Z", "2026-01-01T00:00:01Z");
-        let is_over = |phase: &str, kind: &str, state: &Value| {
+        let is_over = |phase: &str, field: &str, state: &Value| {
             let status = json!({ "name": "a", "state": state });
-            let pod = json!({ "metadata": { "name": "web" }, "status": { "phase": phase, kind: [status] } });
-            let shown = parse(pod.to_string().as_bytes(), 1_767_225_600).unwrap();
-            shown.containers.first().map(|one| one.is_finished)
+            parse_log(phase, field, status).map(|log| log.is_finished)
         };
         let (first, main) = ("initContainerStatuses", "containerStatuses");
         assert_eq!(is_over("Running", first, &end(0, after)), Some(true));

@@ -1,5 +1,4 @@
-//! Defines the position of a source in the changes of its objects. It is stored, so that another core can continue
-//! from there.
+//! Defines the position of a source in the changes of its objects. It is stored, so that another core can continue.
 
 use std::time::Instant;
 
@@ -10,21 +9,18 @@ use crate::Version;
 /// Treatment of objects that exist already when an Ingestor begins to follow them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Initial {
-    /// Objects that exist already when the Ingestor begins to follow them cause no events. Only their later changes
-    /// do.
+    /// Only their later changes become events.
     #[default]
     Skip,
-    /// Each object that exists already when the Ingestor begins to follow them becomes an event, in its current
-    /// state.
+    /// Each of them becomes an event, in its current state.
     Emit,
 }
 
 /// Namespaces in which a source follows the objects of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// The source follows the objects of one namespace.
     Namespace,
-    /// The source follows the objects of all namespaces, and those without one.
+    /// All namespaces, and objects without one.
     Everywhere,
 }
 
@@ -37,8 +33,7 @@ pub struct Following {
     pub deletions: bool,
 }
 
-/// Position from which a source continues to read the changes of its objects. The journal has every change before
-/// it.
+/// Position from which a source continues to read. The journal has every change before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WatchPosition {
     /// Reading continues with the changes after this `resourceVersion`.
@@ -130,5 +125,22 @@ impl WatchPosition {
             Self::After(version) => *version,
             Self::Within(list) => list.first.max(list.above).unwrap_or_default(),
         }
+    }
+
+    /// Returns the list that is read after the `expired` position got 410 Gone. A list goes on with the answer's
+    /// `token`, or begins again. After a watch, the list takes the objects that have changed since its version.
+    pub(crate) fn list_after_expiry(expired: Option<Self>, token: Option<Box<str>>) -> Self {
+        Self::Within(match expired {
+            Some(Self::Within(list)) => List {
+                first: list.first.filter(|_| token.is_some()),
+                token,
+                ..list
+            },
+            Some(Self::After(version)) => List {
+                above: Some(version),
+                ..List::default()
+            },
+            None => List::default(),
+        })
     }
 }

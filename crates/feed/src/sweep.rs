@@ -21,9 +21,9 @@ enum Remaining {
 /// Namespace and name of an object in the current list, as one text, and its UID.
 type KeyAndUid = (Box<str>, Box<str>);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Sweep {
-    /// `resourceVersion` of the earlier list. Objects that are in it and not in the current list were deleted.
+    /// `resourceVersion` of the earlier list.
     pub(crate) version: Version,
     earlier: VecDeque<Object>,
     earlier_remaining: Remaining,
@@ -41,21 +41,15 @@ impl Sweep {
     pub(crate) fn new(version: Version) -> Self {
         Self {
             version,
-            earlier: VecDeque::new(),
-            earlier_remaining: Remaining::All,
-            current: VecDeque::new(),
-            current_remaining: Remaining::All,
+            ..Self::default()
         }
     }
 
-    /// Returns whether the next page of the earlier list of objects is needed. Objects that are in that list and
-    /// not in the current one were deleted.
     pub(crate) fn needs_earlier_page(&self) -> bool {
         self.earlier.is_empty() && self.earlier_remaining != Remaining::Nothing
     }
 
-    /// Returns the API server's token for the next page of the earlier list of objects, which is read to find those
-    /// that were deleted since; `None` for the first page.
+    /// Returns the token for the next page of the earlier list; `None` for the first page.
     pub(crate) fn earlier_token(&self) -> Option<Box<str>> {
         match &self.earlier_remaining {
             Remaining::After(token) => Some(token.clone()),
@@ -63,22 +57,19 @@ impl Sweep {
         }
     }
 
-    /// Returns whether the earlier list of objects is fully compared with the current one, so that all objects are
-    /// known that were deleted in between.
+    /// Returns whether the earlier list is fully compared with the current one.
     pub(crate) fn is_done(&self) -> bool {
         self.earlier.is_empty() && self.earlier_remaining == Remaining::Nothing
     }
 
-    /// Adds a page of the earlier list of objects. Returns the objects in it that aren't in the current list, and
-    /// so were deleted, as far as the pages read so far show it.
+    /// Adds a page of the earlier list. Returns the objects that are now known to be deleted.
     pub(crate) fn add_earlier_page(&mut self, page: Page) -> Vec<Object> {
         self.earlier = page.objects.into();
         self.earlier_remaining = Remaining::from_token(page.next);
         self.take_deleted()
     }
 
-    /// Adds a page of the current list of objects. Returns the objects of the earlier list that are now known to be
-    /// missing in the current one, and so were deleted.
+    /// Adds a page of the current list. Returns the objects that are now known to be deleted.
     pub(crate) fn add_current_page(&mut self, page: &Page) -> Vec<Object> {
         let objects = page.objects.iter();
         self.current
@@ -87,27 +78,20 @@ impl Sweep {
         self.take_deleted()
     }
 
+    /// Compares the two lists as far as both were read. Returns the objects that are only in the earlier one.
     fn take_deleted(&mut self) -> Vec<Object> {
         let mut deleted = Vec::new();
         while let Some(object) = self.earlier.front() {
-            while self
-                .current
-                .front()
-                .is_some_and(|(key, _)| *key < object.key)
-            {
-                self.current.pop_front();
-            }
+            let is_before = |(key, _): &mut KeyAndUid| *key < object.key;
+            while self.current.pop_front_if(is_before).is_some() {}
             let still_exists = match self.current.front() {
                 // An object of the same name but another uid was made after this one had gone.
                 Some((key, uid)) => *key == object.key && *uid == object.uid,
                 None if self.current_remaining == Remaining::Nothing => false,
                 None => return deleted,
             };
-            if let Some(object) = self.earlier.pop_front()
-                && !still_exists
-            {
-                deleted.push(object);
-            }
+            let object = self.earlier.pop_front();
+            deleted.extend(object.filter(|_| !still_exists));
         }
         deleted
     }
@@ -120,35 +104,25 @@ mod tests {
     use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
     use super::*;
-
-    fn object(key: &str, uid: u32) -> Object {
-        Object {
-            key: key.into(),
-            uid: uid.to_string().into(),
-            version: 1,
-            body: bytes::Bytes::new(),
-            gone: false,
-        }
-    }
+    use crate::feed::tests::object;
 
     /// Returns a list as pages of random lengths.
     fn pages(random: &mut StdRng, all: &BTreeMap<String, u32>) -> VecDeque<Page> {
-        let mut all: VecDeque<Object> = all.iter().map(|(key, uid)| object(key, *uid)).collect();
+        let keyed = |(key, uid): (&String, &u32)| Object {
+            key: key.as_str().into(),
+            ..object(&uid.to_string(), 1)
+        };
+        let mut all: VecDeque<Object> = all.iter().map(keyed).collect();
         let mut pages = VecDeque::new();
-        loop {
+        while pages.is_empty() || !all.is_empty() {
             let length = random.random_range(0..5).min(all.len());
-            let objects: Vec<Object> = all.drain(..length).collect();
-            let next = (!all.is_empty()).then(|| "more".into());
-            let last = next.is_none();
             pages.push_back(Page {
-                objects,
+                objects: all.drain(..length).collect(),
                 version: 1,
-                next,
+                next: (!all.is_empty()).then(|| "more".into()),
             });
-            if last {
-                return pages;
-            }
         }
+        pages
     }
 
     #[test]

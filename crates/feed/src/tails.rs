@@ -30,12 +30,10 @@ use crate::{
     pod::{self, ContainerLog},
 };
 
-/// Maximum number of containers whose logs a source follows at once: each needs a connection, and an entry in the
-/// status.
+/// Maximum number of containers whose logs are followed at once: each needs a connection, and an entry in the status.
 pub const MAX_FOLLOWED: usize = 500;
 
-/// Maximum number of containers that a source of logs remembers. Those beyond [`MAX_FOLLOWED`] are followed when
-/// others have gone.
+/// Maximum number of containers that are remembered. Those beyond [`MAX_FOLLOWED`] are followed when others have gone.
 const MAX_KNOWN: usize = 10_000;
 
 /// Maximum number of containers of which the Ingestor's status remembers that they have ended for good, so that no
@@ -62,8 +60,7 @@ const MAX_HELD_BYTES: usize = 256 * 1024;
 /// If one log can't be read this many times in a row, the Ingestor's status says that its logs are read late.
 const FAILING_FROM: u32 = 3;
 
-/// How often to check that the right to read logs is still granted. An open log goes on after the right to it is
-/// withdrawn.
+/// How often to check that the right to read logs is still granted. An open log goes on after it is withdrawn.
 const PROBE_EVERY: Duration = Duration::from_secs(55);
 
 /// How often to report again that an Ingestor selects more containers than can be followed, in milliseconds. The
@@ -98,13 +95,12 @@ pub struct Last {
 }
 
 /// Progress of a source of log lines, which is stored so that another core can continue.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lines {
     /// Only log lines that were written from this time on become events.
     pub since: Millis,
     pub last: BTreeMap<Container, Last>,
-    /// Containers that have ended for good, and of which the journal has all log lines; each with its last restart
-    /// count.
+    /// Containers that have ended for good, and of which the journal has all lines, with their last restart counts.
     pub ended: BTreeMap<Container, u32>,
     /// Number of log lines that were sent to the journal.
     pub told: u64,
@@ -156,27 +152,27 @@ pub enum Unread {
 enum Step {
     Idle,
     Waiting(Instant),
-    Reading {
-        restarts: u32,
-        follows: bool,
-        /// Last line that had been read when the log was opened again. The API server sends some earlier lines once
-        /// more, and they are skipped up to this one. `None`: there is nothing to skip any more, or this line isn't
-        /// in the log now.
-        skip_until: Option<Mark>,
-        /// Last line that the API server has sent of this log.
-        last: Option<Mark>,
-        /// True if the API server's answer ended with an error text instead of a log line, which would begin with a
-        /// time. API servers send such a text if something fails in the middle of an answer.
-        breaks_off: bool,
-        /// Last line of the container that had been read when this log was opened; `None`: none had been read.
-        before: Option<Last>,
-    },
+    Reading(OpenLog),
 }
 
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "four facts that are true and false by themselves"
-)]
+/// State of one request for a container's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct OpenLog {
+    restarts: u32,
+    follows: bool,
+    /// Last line that had been read when the log was opened again. The API server sends some earlier lines once
+    /// more, and they are skipped up to this one. `None`: there is nothing to skip any more, or this line isn't
+    /// in the log now.
+    skip_until: Option<Mark>,
+    last_received: Option<Mark>,
+    /// True if the answer ended with a text that doesn't begin with a time. API servers send such a text if
+    /// something fails in the middle of an answer.
+    ends_with_error: bool,
+    /// Last line of the container that had been read when this log was opened.
+    read_before: Option<Last>,
+}
+
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 #[derive(Debug)]
 struct Tail {
     pod: Box<str>,
@@ -185,11 +181,10 @@ struct Tail {
     is_followed: bool,
     /// True if the Pod has appeared since the Pods were last listed from the beginning ([`Tails::relist_pods`]).
     is_listed: bool,
-    /// True if the Pod has gone.
     is_deleted: bool,
     last_stored: Option<Last>,
     last_read: Option<Last>,
-    /// Restart count of the container's last run whose log was read to its end; `None`: there is none.
+    /// Restart count of the container's last run whose log was read to its end.
     completed_run: Option<u32>,
     /// Restart count of the container's last run whose log was followed until the API server ended its answer. The
     /// log may still have more lines: the answer also ends if the connection to the container's node is lost.
@@ -198,20 +193,24 @@ struct Tail {
     /// still runs, more lines may follow.
     is_at_end: bool,
     step: Step,
-    /// Lines that may be repetitions, since the log was opened again and the last line read before (`skip_until`) hasn't
-    /// come yet. If it comes, the lines held here were read before, too, and are dropped. If the log doesn't have
-    /// it any more, they are new.
+    /// Lines that may be repetitions, since `skip_until` hasn't come yet. If it comes, they were read before, too, and
+    /// are dropped. If the log doesn't have it any more, they are new.
     held_lines: Vec<Line>,
     failures: u32,
 }
 
-/// Decides which logs of a source's containers are read next, and which of their lines are new. The caller carries
-/// it out.
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "four facts that are true and false by themselves"
-)]
-#[derive(Debug)]
+/// Batch of log lines on its way to the journal.
+#[derive(Debug, Default)]
+struct InFlight {
+    last_lines: BTreeMap<Container, Last>,
+    count: u64,
+    /// When the oldest line was written.
+    oldest: Millis,
+}
+
+/// Decides which logs of a source's containers are read next, and which of their lines are new.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
+#[derive(Debug, Default)]
 pub struct Tails {
     /// Name of the only container whose log is followed in each Pod; `None`: all.
     only_container: Option<Box<str>>,
@@ -219,53 +218,33 @@ pub struct Tails {
     tails: BTreeMap<Container, Tail>,
     buffer: Vec<Line>,
     buffer_bytes: usize,
-    /// Batch of log lines on its way to the journal: the last line of each container, the number of lines, and when
-    /// the first was written.
-    in_flight: Option<(BTreeMap<Container, Last>, u64, Millis)>,
+    in_flight: Option<InFlight>,
     is_denied: bool,
-    /// True if the list of Pods is read to its end.
     is_pod_list_complete: bool,
     /// Time since when there are more containers than the source can follow.
     overflow_since: Option<Millis>,
     /// True if reading a log fails repeatedly.
     is_failing: bool,
-    /// If true, it is checked now which log can be read next. While this is false, the next check is at the time `wakeup`.
+    /// If true, it is checked now which log can be read next; otherwise at `scan_at`.
     needs_scan: bool,
     scan_at: Option<Instant>,
-    /// When the right to read logs was last checked.
     probed_at: Option<Instant>,
     journal_failures: u32,
-    /// Why the journal refuses the source's log lines.
     journal_trouble: Option<Trouble>,
     /// Containers whose log lines the journal didn't take. The lines are read again, as long as they are there.
     unstored: BTreeSet<Container>,
 }
 
 impl Tails {
-    /// Creates a source of log lines that continues from the stored progress `progress`.
+    /// Creates a source of log lines that continues from the stored `progress`.
     #[must_use]
     pub fn new(only_container: Option<Box<str>>, progress: Lines) -> Self {
         Self {
             only_container,
             progress,
-            tails: BTreeMap::new(),
-            buffer: Vec::new(),
-            buffer_bytes: 0,
-            in_flight: None,
-            is_denied: false,
-            is_pod_list_complete: false,
-            overflow_since: None,
-            is_failing: false,
-            needs_scan: false,
-            scan_at: None,
-            probed_at: None,
-            journal_failures: 0,
-            journal_trouble: None,
-            unstored: BTreeSet::new(),
+            ..Self::default()
         }
     }
-
-    // === Pods ===
 
     /// Updates the known containers by the current state of Pods, and of deleted ones.
     pub fn update_pods(&mut self, now: Now, pods: &[Object]) {
@@ -276,11 +255,8 @@ impl Tails {
                 continue;
             };
             for status in pod.containers {
-                if self
-                    .only_container
-                    .as_ref()
-                    .is_some_and(|only_container| *only_container != status.container)
-                {
+                let only = self.only_container.as_ref();
+                if only.is_some_and(|only| *only != status.container) {
                     continue;
                 }
                 let container = Container {
@@ -293,8 +269,6 @@ impl Tails {
         }
         self.drop_deleted_pods(now);
     }
-
-    // === the journal ===
 
     /// Returns whether more log lines may be read. False while too many lines wait for the journal.
     #[must_use]
@@ -315,36 +289,29 @@ impl Tails {
         }
         let lines = std::mem::take(&mut self.buffer);
         self.buffer_bytes = 0;
-        let mut last = BTreeMap::new();
-        for Line {
-            container,
-            restarts,
-            mark,
-            ..
-        } in &lines
-        {
-            let (restarts, mark) = (*restarts, *mark);
-            last.insert(container.clone(), Last { restarts, mark });
-        }
-        let count = u64::try_from(lines.len()).unwrap_or(u64::MAX);
-        let first = lines.iter().map(|line| line.mark.millis()).min();
-        self.in_flight = Some((last, count, first.unwrap_or_default()));
+        let as_last = |line: &Line| (line.container.clone(), line.as_last());
+        let last_lines = lines.iter().map(as_last);
+        let oldest = lines.iter().map(|line| line.mark.millis()).min();
+        self.in_flight = Some(InFlight {
+            last_lines: last_lines.collect(),
+            count: lines.len() as u64,
+            oldest: oldest.unwrap_or_default(),
+        });
         Some(lines)
     }
 
-    /// Records that the journal has stored the batch of log lines, except `too_large` ones that are larger than an
-    /// event may be.
+    /// Records that the journal has stored the batch, except for so many lines that are `too_large` for an event.
     pub fn on_appended(&mut self, now: Now, too_large: u64) {
         self.unstored.clear();
         (self.journal_failures, self.journal_trouble) = (0, None);
-        let Some((last, count, oldest)) = self.in_flight.take() else {
+        let Some(batch) = self.in_flight.take() else {
             return;
         };
         if too_large > 0 {
-            self.record_gap(now, Missed::TooLarge, oldest);
+            self.record_gap(now, Missed::TooLarge, batch.oldest);
         }
-        self.progress.told = self.progress.told.saturating_add(count);
-        for (container, last) in last {
+        self.progress.told = self.progress.told.saturating_add(batch.count);
+        for (container, last) in batch.last_lines {
             if let Some(tail) = self.tails.get_mut(&container) {
                 tail.last_stored = Some(last);
                 self.progress.ended.remove(&container);
@@ -355,12 +322,11 @@ impl Tails {
         self.prune_progress();
     }
 
-    /// Handles a batch of log lines that the journal didn't take, or not all of it. All logs are read again from
-    /// the last lines that the journal has.
+    /// Handles a batch that the journal didn't take in full. All logs are read again from their last stored lines.
     pub fn on_append_failed(&mut self, now: Now, trouble: Trouble, jitter: f64) {
-        let (in_flight, _, oldest) = self.in_flight.take().unwrap_or_default();
+        let batch = self.in_flight.take().unwrap_or_default();
         let buffer = std::mem::take(&mut self.buffer).into_iter();
-        let in_flight = in_flight.into_keys().map(|container| (container, oldest));
+        let in_flight = batch.last_lines.into_keys().map(|it| (it, batch.oldest));
         let dropped = in_flight.chain(buffer.map(|line| (line.container, line.mark.millis())));
         self.buffer_bytes = 0;
         let mut lost_since = None;
@@ -368,8 +334,7 @@ impl Tails {
             if self.tails.contains_key(&container) {
                 self.unstored.insert(container);
             } else {
-                lost_since =
-                    Some(lost_since.map_or(time, |lost_since: Millis| lost_since.min(time)));
+                lost_since = Some(time.min(lost_since.unwrap_or(time)));
             }
         }
         if let Some(lost_since) = lost_since {
@@ -392,8 +357,7 @@ impl Tails {
         }
     }
 
-    /// Removes a container from `unstored`, the containers with log lines that the journal refused. It is called
-    /// once there are no such lines left to read again.
+    /// Records that a container has no lines left that the journal refused and that could be read again.
     fn clear_unstored(&mut self, container: &Container) {
         if self.unstored.remove(container) {
             self.reset_refusals_if_idle();
@@ -413,11 +377,8 @@ impl Tails {
     #[must_use]
     pub fn standing(&self) -> FeedState {
         // A right that no log needs isn't asked for, so that nobody would see it granted.
-        let is_denied = self.is_denied
-            && self
-                .tails
-                .values()
-                .any(|tail| tail.next_run_to_read().is_some());
+        let has_unread = |tail: &Tail| tail.next_run_to_read().is_some();
+        let is_denied = self.is_denied && self.tails.values().any(has_unread);
         match &self.journal_trouble {
             _ if is_denied => FeedState::Stands(Trouble::Forbidden("get")),
             Some(refused) => FeedState::Stands(refused.clone()),
@@ -426,8 +387,7 @@ impl Tails {
         }
     }
 
-    /// Returns for each container the last log line that is in the journal. It also has the number of lines that
-    /// were sent, and of periods in which some may have been missed.
+    /// Returns for each container the last log line that is in the journal, and the counts of lines and gaps.
     #[must_use]
     pub const fn progress(&self) -> &Lines {
         &self.progress
@@ -451,6 +411,11 @@ impl Mark {
 }
 
 impl Line {
+    const fn as_last(&self) -> Last {
+        let (restarts, mark) = (self.restarts, self.mark);
+        Last { restarts, mark }
+    }
+
     /// Returns the id of the event that this log line becomes.
     #[must_use]
     pub fn id(&self) -> String {

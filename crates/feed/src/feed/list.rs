@@ -1,17 +1,15 @@
-//! Reads a list of objects page by page, and compares it with an earlier list to find deleted objects.
+//! Reads a list of objects page by page. Where deletions count, a sweep compares it with an earlier list: objects
+//! that are only there were deleted.
 
 use super::{API_BACKOFF, Feed, MOST_BYTES, MOST_OBJECTS, Step};
 use crate::{Ask, List, Missed, Now, Object, Page, WatchPosition, backoff, sweep::Sweep};
 
 impl Feed {
-    /// Prepares to read a new list of the followed objects. Forgets the comparison of the previous list with an
-    /// earlier one, which was to find deleted objects.
     pub(super) fn reset_sweep(&mut self) {
         (self.sweep, self.swept_version, self.after_sweep) = (None, None, None);
     }
 
-    /// Returns the request for the next page of the followed objects. If deleted objects are to be found, the pages
-    /// of an earlier list are requested, too: objects that are only there were deleted.
+    /// Returns the request for the next page: of the earlier list if the sweep needs one, else of the current list.
     pub(super) fn next_page_request(&mut self, list: &List) -> Ask {
         let limit = self.page_limit;
         if self.following.deletions
@@ -22,10 +20,8 @@ impl Feed {
         {
             self.sweep = Some(Sweep::new(synced_version));
         }
-        if let Some(sweep) = self
-            .sweep
-            .as_ref()
-            .filter(|sweep| sweep.needs_earlier_page())
+        if let Some(sweep) = &self.sweep
+            && sweep.needs_earlier_page()
         {
             self.step = Step::AwaitsEarlierPage;
             return Ask::Past {
@@ -39,7 +35,7 @@ impl Feed {
         Ask::Page { limit, token }
     }
 
-    /// Processes a page of the list of objects. The API server's answer had this many `bytes`.
+    /// Processes a page of the current list. The API server's answer had this many `bytes`.
     pub fn on_page(&mut self, now: Now, page: Page, bytes: usize) {
         let Some(WatchPosition::Within(list)) = self.position.take() else {
             return;
@@ -48,11 +44,10 @@ impl Feed {
         if list.token.is_none() {
             self.is_gap_recorded = false;
         }
-        let deleted = self
-            .sweep
-            .as_mut()
-            .map(|sweep| sweep.add_current_page(&page));
-        self.buffer_deletions(deleted.unwrap_or_default());
+        if let Some(sweep) = &mut self.sweep {
+            let deleted = sweep.add_current_page(&page);
+            self.buffer_deletions(deleted);
+        }
         self.finish_sweep_if_done(now);
         let synced_version = list.above;
         let is_new = |object: &Object| {
@@ -83,23 +78,18 @@ impl Feed {
         }
     }
 
-    /// Processes a page of an earlier list of the followed objects, which the API server still had. It is compared
-    /// with the current list: objects that are missing there were deleted. `bytes` is the size of the API server's
-    /// answer.
+    /// Processes a page of the earlier list, to find deleted objects. The API server's answer had this many `bytes`.
     pub fn on_earlier_page(&mut self, now: Now, page: Page, bytes: usize) {
         self.adapt_page_size(&page, bytes);
-        let deleted = self
-            .sweep
-            .as_mut()
-            .map(|sweep| sweep.add_earlier_page(page));
-        self.buffer_deletions(deleted.unwrap_or_default());
+        if let Some(sweep) = &mut self.sweep {
+            let deleted = sweep.add_earlier_page(page);
+            self.buffer_deletions(deleted);
+        }
         self.finish_sweep_if_done(now);
         self.finish_list_if_done(now);
     }
 
-    /// Gives up the search for deleted objects. It compares an earlier list of the objects with the current one,
-    /// and the API server doesn't have the earlier one any more. Records that events about deletions may be
-    /// missing.
+    /// Gives up the search for deleted objects, since the API server has dropped the earlier list, and records a gap.
     pub(super) fn abandon_sweep(&mut self, now: Now) {
         self.record_gap(now, Missed::Deletions);
         self.swept_version = self.sweep.take().map(|sweep| sweep.version);
@@ -107,38 +97,26 @@ impl Feed {
         self.finish_list_if_done(now);
     }
 
-    /// Handles an answer that the API server doesn't have a requested version or list any more. If the answer has a
-    /// `token`, the list goes on with it. Otherwise the source lists all objects again, and takes those that have
-    /// changed since the forgotten version.
+    /// Handles 410 Gone: continues the list if the answer has a `token` for that, and otherwise lists anew.
     pub(super) fn on_version_expired(&mut self, now: Now, token: Option<Box<str>>, jitter: f64) {
-        let can_continue = token.is_some();
-        let list = match self.position.take() {
-            Some(WatchPosition::Within(list)) => List {
-                first: list.first.filter(|_| can_continue),
-                token,
-                ..list
-            },
-            Some(WatchPosition::After(version)) => List {
-                above: Some(version),
-                ..List::default()
-            },
-            None => List::default(),
-        };
-        if can_continue && self.sweep.is_some() {
-            self.position = Some(WatchPosition::Within(list));
-        } else {
-            self.reset_sweep();
-            self.advance_to(now, WatchPosition::Within(list));
-        }
-        self.step = Step::Continue;
-        if !can_continue {
+        let must_relist = token.is_none();
+        let list = WatchPosition::list_after_expiry(self.position.take(), token);
+        if must_relist {
             self.expirations = self.expirations.saturating_add(1);
         }
-        // The second time in a row: the server forgets versions faster than it lists the objects.
-        if self.expirations > 1 {
-            let wait = backoff(self.expirations, API_BACKOFF, jitter);
-            self.step = Step::Waiting(now.instant + wait);
+        if !must_relist && self.sweep.is_some() {
+            // Nothing is committed while a sweep runs.
+            self.position = Some(list);
+        } else {
+            self.reset_sweep();
+            self.advance_to(now, list);
         }
+        // From the second time in a row, the server drops versions faster than it lists the objects.
+        self.step = if self.expirations > 1 {
+            Step::Waiting(now.instant + backoff(self.expirations, API_BACKOFF, jitter))
+        } else {
+            Step::Continue
+        };
     }
 
     /// Sets how many objects to request with the next page of a list, by the size of the objects in this page.
@@ -152,19 +130,14 @@ impl Feed {
     }
 
     fn buffer_deletions(&mut self, objects: Vec<Object>) {
-        for object in objects {
-            let deleted = true;
-            self.buffer_object(Object {
-                gone: deleted,
-                ..object
-            });
+        for mut object in objects {
+            object.gone = true;
+            self.buffer_object(object);
         }
     }
 
-    /// Ends the search for deleted objects once an earlier list is fully compared with the current one. If another
-    /// core had followed the objects up to the earlier list, records that deletions may be missing: that core may
-    /// have reported objects that were created after the earlier list and deleted before the current one, so that
-    /// neither has them.
+    /// Ends the sweep once both lists are compared. If the earlier list is where another core stopped, records a gap:
+    /// that core may have reported objects that were created and deleted between the two lists, so that neither has them.
     fn finish_sweep_if_done(&mut self, now: Now) {
         let Some(sweep) = self.sweep.take_if(|sweep| sweep.is_done()) else {
             return;
@@ -176,8 +149,7 @@ impl Feed {
         }
     }
 
-    /// Follows the objects' changes from here on, once a list of them is read to its end and the search for deleted
-    /// ones is over.
+    /// Goes on with a watch, once the list is read to its end and the sweep is over.
     fn finish_list_if_done(&mut self, now: Now) {
         if self.sweep.is_none()
             && let Some(position) = self.after_sweep.take()

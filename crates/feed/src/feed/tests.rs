@@ -8,7 +8,9 @@ use bytes::Bytes;
 use super::*;
 use crate::{Page, WatchEvent};
 
-fn object(uid: &str, version: Version) -> Object {
+const EXPIRED: Failure = Failure::Forgotten { token: None };
+
+pub(crate) fn object(uid: &str, version: Version) -> Object {
     Object {
         key: uid.into(),
         uid: uid.into(),
@@ -16,6 +18,11 @@ fn object(uid: &str, version: Version) -> Object {
         body: Bytes::from(format!("{uid}/{version}")),
         gone: false,
     }
+}
+
+pub(crate) fn deleted(mut object: Object) -> Object {
+    object.gone = true;
+    object
 }
 
 fn page(objects: Vec<Object>, version: Version, next: Option<&str>) -> Page {
@@ -41,7 +48,6 @@ fn after(version: Version) -> Progress {
     }
 }
 
-/// A source under test, with a clock that the test moves.
 struct Bench {
     feed: Feed,
     clock: ManualClock,
@@ -55,6 +61,20 @@ impl Bench {
         }
     }
 
+    fn with_deletions(progress: Progress) -> Self {
+        let mut bench = Self::new(Initial::Skip, progress);
+        bench.feed.following.deletions = true;
+        bench
+    }
+
+    /// Returns a source whose watch from this version is open.
+    fn watching(version: Version) -> Self {
+        let mut bench = Self::new(Initial::Skip, after(version));
+        bench.answer_version(version);
+        bench.open_watch(version);
+        bench
+    }
+
     fn now(&self) -> Now {
         Now {
             instant: self.clock.instant(),
@@ -66,8 +86,7 @@ impl Bench {
         self.feed.next_request(self.clock.instant())
     }
 
-    /// Moves the clock to the time until which the tested `Feed` waits before its next request. Returns how long
-    /// the wait was.
+    /// Moves the clock to the end of the feed's wait. Returns how long that was.
     fn skip_wait(&mut self) -> Duration {
         let until = self.feed.next_wakeup().unwrap();
         let wait = until.saturating_duration_since(self.clock.instant());
@@ -80,11 +99,21 @@ impl Bench {
         self.feed.on_current_version(self.now(), version);
     }
 
-    fn open_watch(&mut self, from: Version) {
+    /// Lets the requested watch begin. The source can't know yet that it is granted.
+    fn begin_watch(&mut self, from: Version) {
         assert_eq!(self.next_request(), Some(Ask::Watch(from)));
         self.feed.on_watch_opened(self.now().instant);
+    }
+
+    fn open_watch(&mut self, from: Version) {
+        self.begin_watch(from);
         self.feed.on_tick(self.clock.instant() + GRANTED_AFTER);
         assert_eq!(self.feed.standing(), FeedState::Follows);
+    }
+
+    fn end_watch_after(&mut self, duration: Duration) {
+        self.clock.advance(duration);
+        self.feed.on_watch_ended(self.now(), 0.5);
     }
 
     fn receive(&mut self, change: WatchEvent) {
@@ -99,15 +128,35 @@ impl Bench {
         self.feed.on_page(self.now(), answer, 100);
     }
 
+    /// Answers the request for a page of the earlier list with a page, or with 410.
+    fn answer_earlier_page(&mut self, version: Version, token: Option<&str>, page: Option<Page>) {
+        let (limit, token) = (self.feed.page_limit, token.map(Into::into));
+        let expected = Ask::Past {
+            version,
+            limit,
+            token,
+        };
+        assert_eq!(self.next_request(), Some(expected));
+        match page {
+            Some(page) => self.feed.on_earlier_page(self.now(), page, 100),
+            None => self.fail(EXPIRED),
+        }
+    }
+
     fn fail(&mut self, failure: Failure) {
         self.feed.on_failure(self.now(), failure, 0.5);
     }
 
-    /// Lets the journal store the next batch of objects. Returns the versions of these objects.
-    fn append_batch(&mut self) -> Vec<Version> {
+    /// Lets the journal store the next batch of objects. Returns their event ids without the prefix.
+    fn append_batch(&mut self) -> Vec<String> {
         let batch = self.feed.take_batch().unwrap_or_default();
         self.feed.on_appended(self.now(), 0);
-        batch.iter().map(|object| object.version).collect()
+        let ids = batch.iter().map(Object::id);
+        ids.map(|id| id.replace("object/", "")).collect()
+    }
+
+    fn missed(&self) -> Option<Missed> {
+        self.feed.progress().gap.map(|gap| gap.missed)
     }
 
     fn position(&self) -> Option<&WatchPosition> {
@@ -124,12 +173,8 @@ fn initial_skip_watches_from_now() {
     bench.open_watch(40);
     bench.receive(WatchEvent::Put(object("a", 41)));
     bench.receive(WatchEvent::Put(object("b", 43)));
-    assert_eq!(
-        bench.position(),
-        Some(&WatchPosition::After(40)),
-        "nothing is told yet"
-    );
-    assert_eq!(bench.append_batch(), [41, 43]);
+    assert_eq!(bench.position(), Some(&WatchPosition::After(40)));
+    assert_eq!(bench.append_batch(), ["a/41", "b/43"]);
     assert_eq!(bench.position(), Some(&WatchPosition::After(43)));
     assert_eq!(bench.feed.progress().told, 2);
     bench.receive(WatchEvent::Bookmark(60));
@@ -140,17 +185,10 @@ fn initial_skip_watches_from_now() {
 fn initial_emit_lists_then_watches() {
     let mut bench = Bench::new(Initial::Emit, Progress::default());
     bench.answer_version(40);
-    bench.answer_page(
-        None,
-        page(vec![object("a", 7), object("b", 9)], 41, Some("t1")),
-    );
-    assert_eq!(
-        bench.next_request(),
-        None,
-        "the page before waits for the journal"
-    );
-    let batch = bench.feed.take_batch().unwrap();
-    assert_eq!(batch.len(), 2);
+    let objects = vec![object("a", 7), object("b", 9)];
+    bench.answer_page(None, page(objects, 41, Some("t1")));
+    assert_eq!(bench.next_request(), None, "a page waits for the journal");
+    assert_eq!(bench.feed.take_batch().unwrap().len(), 2);
     bench.answer_page(Some("t1"), page(vec![object("c", 3)], 41, Some("t2")));
     assert_eq!(bench.feed.take_batch(), None, "one batch at a time");
     bench.feed.on_appended(bench.now(), 0);
@@ -158,13 +196,13 @@ fn initial_emit_lists_then_watches() {
         panic!("{:?}", bench.feed)
     };
     assert_eq!((list.first, list.token.as_deref()), (Some(41), Some("t1")));
-    assert_eq!(bench.append_batch(), [3]);
+    assert_eq!(bench.append_batch(), ["c/3"]);
     // The list has become too old: later pages are newer, and the watch begins where the first was.
     assert!(matches!(bench.next_request(), Some(Ask::Page { .. })));
     let token = Some("t3".into());
     bench.fail(Failure::Forgotten { token });
     bench.answer_page(Some("t3"), page(vec![object("d", 50)], 52, None));
-    assert_eq!(bench.append_batch(), [50]);
+    assert_eq!(bench.append_batch(), ["d/50"]);
     bench.open_watch(41);
     assert_eq!(bench.feed.progress().gaps, 0);
 }
@@ -174,17 +212,13 @@ fn page_size_follows_object_size() {
     for (bytes, limit) in [(16 * 2_048, 500), (16 * 4_096, 256), (16 * 1_500_000, 1)] {
         let mut bench = Bench::new(Initial::Emit, Progress::default());
         bench.answer_version(40);
-        assert!(matches!(
-            bench.next_request(),
-            Some(Ask::Page { limit: 16, .. })
-        ));
+        let request = |limit, token| Some(Ask::Page { limit, token });
+        assert_eq!(bench.next_request(), request(16, None));
         let objects = (1..=16).map(|version| object("a", version)).collect();
-        let now = bench.now();
-        bench.feed.on_page(now, page(objects, 41, Some("t")), bytes);
+        let page = page(objects, 41, Some("t"));
+        bench.feed.on_page(bench.now(), page, bytes);
         bench.append_batch();
-        assert!(
-            matches!(bench.next_request(), Some(Ask::Page { limit: asked, .. }) if asked == limit)
-        );
+        assert_eq!(bench.next_request(), request(limit, Some("t".into())));
     }
 }
 
@@ -205,27 +239,19 @@ fn oversized_page_is_retried_smaller() {
 }
 
 #[test]
-fn another_core_goes_on_from_the_cursor() {
-    let mut bench = Bench::new(Initial::Emit, after(40));
-    bench.answer_version(90);
-    bench.open_watch(40);
-}
-
-#[test]
 fn expired_version_relists_newer_objects() {
-    for (newer, gaps) in [(vec![], 0), (vec![object("b", 55)], 1)] {
-        let mut bench = Bench::new(Initial::Skip, after(40));
+    for (version, ids) in [(13, &[][..]), (55, &["b/55"])] {
+        // With a stored position, even `Emit` begins with a watch.
+        let mut bench = Bench::new(Initial::Emit, after(40));
         bench.answer_version(90);
         assert_eq!(bench.next_request(), Some(Ask::Watch(40)));
-        bench.fail(Failure::Forgotten { token: None });
-        let objects = std::iter::once(object("a", 12)).chain(newer.clone());
-        bench.answer_page(None, page(objects.collect(), 91, None));
-        let versions: Vec<_> = newer.iter().map(|object| object.version).collect();
-        assert_eq!(bench.append_batch(), versions);
+        bench.fail(EXPIRED);
+        let objects = vec![object("a", 12), object("b", version)];
+        bench.answer_page(None, page(objects, 91, None));
+        assert_eq!(bench.append_batch(), ids);
         bench.open_watch(91);
-        assert_eq!(bench.feed.progress().gaps, gaps);
-        let missed = bench.feed.progress().gap.map(|gap| gap.missed);
-        assert_eq!(missed, (gaps > 0).then_some(Missed::Replaced));
+        assert_eq!(bench.feed.progress().gaps, ids.len() as u64);
+        assert_eq!(bench.missed(), ids.first().map(|_| Missed::Replaced));
     }
 }
 
@@ -245,15 +271,11 @@ fn restored_server_is_noticed() {
 
 #[test]
 fn only_untimely_watch_end_is_a_failure() {
-    let mut bench = Bench::new(Initial::Skip, after(40));
-    bench.answer_version(40);
-    bench.open_watch(40);
+    let mut bench = Bench::watching(40);
     bench.receive(WatchEvent::Bookmark(44));
-    bench.clock.advance(WATCH);
-    bench.feed.on_watch_ended(bench.now(), 0.5);
+    bench.end_watch_after(WATCH);
     bench.open_watch(44);
-    bench.clock.advance(WATCH / 2);
-    bench.feed.on_watch_ended(bench.now(), 0.5);
+    bench.end_watch_after(WATCH / 2);
     assert!(!bench.feed.needs_open_request());
     bench.skip_wait();
     bench.answer_version(44);
@@ -265,8 +287,7 @@ fn quiet_watch_advances_without_bookmarks() {
     for (current, from) in [(50, 40), (60, 50), (70, 60)] {
         bench.answer_version(current);
         bench.open_watch(from);
-        bench.clock.advance(WATCH);
-        bench.feed.on_watch_ended(bench.now(), 0.5);
+        bench.end_watch_after(WATCH);
         assert_eq!(bench.position(), Some(&WatchPosition::After(current)));
     }
     assert_eq!(bench.feed.progress().gaps, 0);
@@ -278,17 +299,16 @@ fn watch_that_ends_at_once_relists() {
     bench.answer_version(90);
     let mut waits = Vec::new();
     for version in [40, 91, 92, 93] {
-        assert_eq!(bench.next_request(), Some(Ask::Watch(version)));
-        bench.feed.on_watch_opened(bench.now().instant);
+        bench.begin_watch(version);
         assert_eq!(bench.feed.standing(), FeedState::CatchesUp);
-        bench.feed.on_watch_ended(bench.now(), 0.5);
+        bench.end_watch_after(Duration::ZERO);
         if bench.feed.next_wakeup().is_some() {
             waits.push(bench.skip_wait());
             bench.answer_version(version);
         }
         let newest = version.max(90) + 1;
         bench.answer_page(None, page(vec![object("a", newest)], newest, None));
-        assert_eq!(bench.append_batch(), [newest]);
+        assert_eq!(bench.append_batch(), [format!("a/{newest}")]);
     }
     assert!(waits.len() == 3 && waits.is_sorted(), "{waits:?}");
     bench.open_watch(94);
@@ -297,33 +317,26 @@ fn watch_that_ends_at_once_relists() {
 #[test]
 fn lasting_outage_backs_off_and_is_reported() {
     let mut bench = Bench::new(Initial::Skip, after(40));
+    let lost = |wait| Failure::Lost {
+        message: "refused".to_owned(),
+        wait,
+    };
     let mut waits = Vec::new();
     for _ in 0..8 {
         assert_eq!(bench.next_request(), Some(Ask::Look));
-        bench.fail(Failure::Lost {
-            message: "refused".to_owned(),
-            wait: None,
-        });
+        bench.fail(lost(None));
         waits.push(bench.skip_wait());
     }
-    assert!(
-        waits.is_sorted() && waits[0] < Duration::from_millis(200),
-        "{waits:?}"
-    );
+    assert!(waits.is_sorted(), "{waits:?}");
+    assert!(waits[0] < Duration::from_millis(200), "{waits:?}");
     assert_eq!(waits[7], API_BACKOFF.1.mul_f64(0.875));
-    let lost = Trouble::Lost("refused".to_owned());
-    assert_eq!(bench.feed.standing(), FeedState::Stands(lost));
+    let trouble = Trouble::Lost("refused".to_owned());
+    assert_eq!(bench.feed.standing(), FeedState::Stands(trouble));
     bench.answer_version(40);
     bench.open_watch(40);
-    bench.fail(Failure::Lost {
-        message: String::new(),
-        wait: Some(Duration::from_secs(9)),
-    });
-    assert_eq!(
-        bench.skip_wait(),
-        Duration::from_secs(9),
-        "as the server asks"
-    );
+    let retry_after = Duration::from_secs(9);
+    bench.fail(lost(Some(retry_after)));
+    assert_eq!(bench.skip_wait(), retry_after);
 }
 
 #[test]
@@ -352,8 +365,7 @@ fn refusing_journal_closes_the_watch() {
     let full = Trouble::Full("full".to_owned());
     for round in 0..3 {
         bench.answer_version(50);
-        assert_eq!(bench.next_request(), Some(Ask::Watch(40)));
-        bench.feed.on_watch_opened(bench.now().instant);
+        bench.begin_watch(40);
         // Once is no reason to tell; and then it is told until something is taken.
         let is_stalled = bench.feed.standing() == FeedState::Stands(full.clone());
         assert_eq!(is_stalled, round > 1);
@@ -366,32 +378,25 @@ fn refusing_journal_closes_the_watch() {
         bench.skip_wait();
     }
     bench.answer_version(50);
-    assert_eq!(bench.next_request(), Some(Ask::Watch(40)));
-    bench.feed.on_watch_opened(bench.now().instant);
+    bench.begin_watch(40);
     bench.receive(WatchEvent::Put(object("a", 41)));
-    assert_eq!(bench.append_batch(), [41]);
+    assert_eq!(bench.append_batch(), ["a/41"]);
     assert_eq!(bench.feed.standing(), FeedState::Follows);
 }
 
 #[test]
 fn oversized_object_is_a_gap() {
-    let mut bench = Bench::new(Initial::Skip, after(40));
-    bench.answer_version(40);
-    bench.open_watch(40);
+    let mut bench = Bench::watching(40);
     bench.receive(WatchEvent::Put(object("a", 41)));
     bench.feed.take_batch();
     bench.feed.on_appended(bench.now(), 1);
-    let progress = bench.feed.progress();
-    let missed = progress.gap.map(|gap| gap.missed);
-    assert_eq!(missed, Some(Missed::TooLarge));
-    assert_eq!(progress.place, Some(WatchPosition::After(41)));
+    assert_eq!(bench.missed(), Some(Missed::TooLarge));
+    assert_eq!(bench.position(), Some(&WatchPosition::After(41)));
 }
 
 #[test]
 fn read_ahead_is_bounded() {
-    let mut bench = Bench::new(Initial::Skip, after(0));
-    bench.answer_version(0);
-    bench.open_watch(0);
+    let mut bench = Bench::watching(0);
     let mut read = 0;
     while bench.feed.has_room() {
         read += 1;
@@ -399,81 +404,38 @@ fn read_ahead_is_bounded() {
     }
     assert_eq!(read, 500);
     bench.append_batch();
-    let large = Object {
-        body: vec![0; MOST_BYTES].into(),
-        ..object("a", 600)
-    };
+    let mut large = object("a", 600);
+    large.body = vec![0; MOST_BYTES].into();
     bench.receive(WatchEvent::Put(large));
     assert!(!bench.feed.has_room());
 }
 
 #[test]
 fn deletions_survive_an_expired_version() {
-    let deletions = Following {
-        deletions: true,
-        ..following(Initial::Skip)
-    };
-    let mut bench = Bench::new(Initial::Skip, Progress::default());
-    bench.feed = Feed::new(deletions, Progress::default());
+    let mut bench = Bench::with_deletions(Progress::default());
     bench.answer_version(40);
     bench.open_watch(40);
-    let gone = |uid: &str, version| Object {
-        gone: true,
-        ..object(uid, version)
-    };
-    bench.receive(WatchEvent::Gone(gone("a", 41)));
-    assert_eq!(bench.feed.take_batch().unwrap()[0].id(), "object/a/deleted");
-    bench.feed.on_appended(bench.now(), 0);
-    bench.fail(Failure::Forgotten { token: None });
-    let past = |asked: Option<Ask>, expected: Option<&str>| match asked {
-        Some(Ask::Past { version, token, .. }) => {
-            assert_eq!((version, token.as_deref()), (41, expected));
-        }
-        other => panic!("{other:?}"),
-    };
-    past(bench.next_request(), None);
-    let before = vec![object("b", 3), object("c", 4)];
-    let now = bench.now();
-    bench
-        .feed
-        .on_earlier_page(now, page(before, 41, Some("p")), 100);
-    bench.answer_page(
-        None,
-        page(vec![object("c", 4), object("e", 50)], 60, Some("t")),
-    );
-    let batch: Vec<_> = bench
-        .feed
-        .take_batch()
-        .unwrap()
-        .iter()
-        .map(Object::id)
-        .collect();
-    assert_eq!(batch, ["object/b/deleted", "object/e/50"]);
-    bench.feed.on_appended(bench.now(), 0);
-    past(bench.next_request(), Some("p"));
-    let now = bench.now();
-    bench
-        .feed
-        .on_earlier_page(now, page(vec![object("d", 5)], 41, None), 100);
+    bench.receive(WatchEvent::Gone(deleted(object("a", 41))));
+    assert_eq!(bench.append_batch(), ["a/deleted"]);
+    bench.fail(EXPIRED);
+    let earlier = page(vec![object("b", 3), object("c", 4)], 41, Some("p"));
+    bench.answer_earlier_page(41, None, Some(earlier));
+    let current = page(vec![object("c", 4), object("e", 50)], 60, Some("t"));
+    bench.answer_page(None, current);
+    assert_eq!(bench.append_batch(), ["b/deleted", "e/50"]);
+    bench.answer_earlier_page(41, Some("p"), Some(page(vec![object("d", 5)], 41, None)));
     assert!(matches!(bench.position(), Some(WatchPosition::Within(list)) if list.token.is_none()));
-    assert_eq!(bench.feed.take_batch().unwrap()[0].id(), "object/d/deleted");
-    bench.feed.on_appended(bench.now(), 0);
+    assert_eq!(bench.append_batch(), ["d/deleted"]);
     bench.answer_page(Some("t"), page(Vec::new(), 60, None));
     bench.open_watch(60);
-    let gap = bench.feed.progress().gap.map(|gap| gap.missed);
-    assert_eq!(gap, Some(Missed::Replaced));
+    assert_eq!(bench.missed(), Some(Missed::Replaced));
     bench.receive(WatchEvent::Bookmark(60));
     // The server has forgotten the objects, too.
-    bench.fail(Failure::Forgotten { token: None });
-    assert!(matches!(
-        bench.next_request(),
-        Some(Ask::Past { version: 60, .. })
-    ));
-    bench.fail(Failure::Forgotten { token: None });
+    bench.fail(EXPIRED);
+    bench.answer_earlier_page(60, None, None);
     bench.answer_page(None, page(Vec::new(), 70, None));
     bench.open_watch(70);
-    let gap = bench.feed.progress().gap.map(|gap| gap.missed);
-    assert_eq!(gap, Some(Missed::Deletions));
+    assert_eq!(bench.missed(), Some(Missed::Deletions));
 }
 
 #[test]
@@ -483,10 +445,9 @@ fn repeated_list_counts_one_gap() {
     let mut bench = Bench::new(Initial::Skip, progress);
     bench.answer_version(90);
     assert_eq!(bench.next_request(), Some(Ask::Watch(40)));
-    bench.fail(Failure::Forgotten { token: None });
+    bench.fail(EXPIRED);
     for _ in 0..3 {
-        let list = page(vec![object("a", 55)], 91, None);
-        bench.answer_page(None, list);
+        bench.answer_page(None, page(vec![object("a", 55)], 91, None));
         assert!(bench.feed.take_batch().is_some());
         let full = Trouble::Full(String::new());
         bench.feed.on_append_failed(bench.now(), full, 0.5);
@@ -496,7 +457,7 @@ fn repeated_list_counts_one_gap() {
     }
     let now = bench.now();
     bench.answer_page(None, page(vec![object("a", 55)], 91, None));
-    assert_eq!(bench.append_batch(), [55]);
+    assert_eq!(bench.append_batch(), ["a/55"]);
     let progress = bench.feed.progress();
     let gap = Gap {
         missed: Missed::Replaced,
@@ -509,36 +470,21 @@ fn repeated_list_counts_one_gap() {
 
 #[test]
 fn deletion_gap_outranks_replaced_versions() {
-    let deletions = Following {
-        deletions: true,
-        ..following(Initial::Skip)
-    };
-    let mut bench = Bench::new(Initial::Skip, Progress::default());
-    bench.feed = Feed::new(deletions, after(40));
+    let mut bench = Bench::with_deletions(after(40));
     bench.answer_version(90);
     assert_eq!(bench.next_request(), Some(Ask::Watch(40)));
-    bench.fail(Failure::Forgotten { token: None });
-    assert!(matches!(
-        bench.next_request(),
-        Some(Ask::Past { version: 40, .. })
-    ));
-    bench.fail(Failure::Forgotten { token: None });
+    bench.fail(EXPIRED);
+    bench.answer_earlier_page(40, None, None);
     bench.answer_page(None, page(vec![object("a", 55)], 91, None));
-    assert_eq!(bench.append_batch(), [55]);
-    let missed = |bench: &Bench| bench.feed.progress().gap.map(|gap| gap.missed);
-    assert_eq!(missed(&bench), Some(Missed::Deletions));
+    assert_eq!(bench.append_batch(), ["a/55"]);
+    assert_eq!(bench.missed(), Some(Missed::Deletions));
     assert_eq!(bench.feed.progress().gaps, 1);
     // Another time is another gap.
     bench.open_watch(91);
     bench.clock.advance(WATCH / 2);
     bench.receive(WatchEvent::Bookmark(95));
-    bench.fail(Failure::Forgotten { token: None });
-    let past = bench.next_request();
-    assert!(matches!(past, Some(Ask::Past { version: 95, .. })));
-    let now = bench.now();
-    bench
-        .feed
-        .on_earlier_page(now, page(Vec::new(), 95, None), 9);
+    bench.fail(EXPIRED);
+    bench.answer_earlier_page(95, None, Some(page(Vec::new(), 95, None)));
     bench.answer_page(None, page(vec![object("a", 99)], 99, None));
-    assert_eq!(missed(&bench), Some(Missed::Replaced));
+    assert_eq!(bench.missed(), Some(Missed::Replaced));
 }

@@ -14,7 +14,6 @@ const TOLERANCE: Duration = Duration::from_secs(5);
 pub(super) const GRANTED_AFTER: Duration = Duration::from_secs(2);
 
 impl Feed {
-    /// Records that a watch has begun.
     pub const fn on_watch_opened(&mut self, opened_at: Instant) {
         self.step = Step::Watching {
             opened_at,
@@ -28,8 +27,7 @@ impl Feed {
         self.position.as_ref().map_or(0, WatchPosition::newest)
     }
 
-    /// Checks how long a watch has been open without a change. After `GRANTED_AFTER`, the API server has accepted it,
-    /// since a refusal comes sooner.
+    /// Takes a watch as granted once it has been open for `GRANTED_AFTER`.
     pub fn on_tick(&mut self, now: Instant) {
         if let Step::Watching { opened_at, .. } = self.step
             && now.saturating_duration_since(opened_at) >= GRANTED_AFTER
@@ -94,7 +92,6 @@ impl Feed {
         }
     }
 
-    /// Records that the API server has allowed the source to watch its objects.
     fn mark_watch_granted(&mut self) {
         self.is_watch_granted = true;
         (self.api_trouble, self.expirations) = (None, 0);

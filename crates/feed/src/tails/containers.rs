@@ -3,29 +3,24 @@
 use base::Millis;
 
 use super::{
-    Container, ContainerLog, Last, MAX_ENDED, MAX_FOLLOWED, MAX_KNOWN, Missed, Now,
+    Container, ContainerLog, Last, Lines, MAX_ENDED, MAX_FOLLOWED, MAX_KNOWN, Missed, Now,
     REPORT_OVERFLOW_EVERY, Step, Tail, Tails,
 };
 use crate::Gap;
 
 impl Tail {
-    /// Creates the state of a container whose log can be followed. `last_stored` is the container's last log line in the
-    /// journal. `completed_run` is the restart count of the last run of which the journal has the whole log.
+    /// Creates the state of a container, given its last line in the journal, and the last run that is there in full.
     fn new(
         pod: Box<str>,
         status: ContainerLog,
-        last_stored: Option<Last>,
+        mut last_stored: Option<Last>,
         completed_run: Option<u32>,
     ) -> Self {
-        let last_stored = last_stored.map(|last| {
-            let is_current_run = status.is_from_current_run(last.mark.nanos);
-            let restarts = if is_current_run {
-                last.restarts.max(status.restarts)
-            } else {
-                last.restarts
-            };
-            Last { restarts, ..last }
-        });
+        if let Some(last) = &mut last_stored
+            && status.is_from_current_run(last.mark.nanos)
+        {
+            last.restarts = last.restarts.max(status.restarts);
+        }
         Self {
             pod,
             status,
@@ -43,8 +38,7 @@ impl Tail {
         }
     }
 
-    /// Returns which run of the container was last read, as its restart count; `None`: no log of the container was
-    /// read yet.
+    /// Returns the restart count of the run that was last read; `None`: no log of the container was read yet.
     fn last_run_read(&self) -> Option<u32> {
         self.completed_run
             .max(self.last_read.map(|last| last.restarts))
@@ -55,54 +49,42 @@ impl Tail {
         let current = self.status.restarts;
         if self.status.has_previous
             && let Some(previous) = current.checked_sub(1)
-            && self.completed_run.is_none_or(|done| done < previous)
-            && self
-                .last_run_read()
-                .is_none_or(|last_run| last_run <= previous)
+            && self.completed_run < Some(previous)
+            && self.last_run_read() <= Some(previous)
         {
             return Some(previous);
         }
         (self.completed_run != Some(current)).then_some(current)
     }
 
-    /// Returns the time from which log lines of the container may be missing, if the log of one of its runs can't
-    /// be read any more; `unread` is that run's restart count. It is the time of the last line that was read from
-    /// the container. If none was, it is the start of that run, or, if that isn't known, `beginning`, when the
-    /// Ingestor began to follow logs.
+    /// Returns the time from which lines may be missing if the log of `unread_run` is lost: that of the last line that
+    /// was read, or else the start of that run, or else `fallback`.
     pub(super) fn gap_start(&self, unread_run: u32, fallback: Millis) -> Millis {
-        let started_at = self
-            .status
-            .started_at
-            .filter(|_| unread_run == self.status.restarts);
+        let is_current_run = unread_run == self.status.restarts;
+        let started_at = self.status.started_at.filter(|_| is_current_run);
         let started_at = started_at.map(|second| Millis(second * 1_000));
         let last_line = self.last_read.map(|last| last.mark.millis());
         last_line.or(started_at).unwrap_or(fallback)
     }
 
-    /// Returns whether all log lines of the container were read, so that none is missing if the log is gone.
+    /// Returns whether all lines were read, so that none is missing if the log is gone.
     fn is_fully_read(&self) -> bool {
         self.is_at_end || self.completed_run == Some(self.status.restarts)
     }
 
-    /// Returns whether log lines are lost because an earlier run of the container was not read to its end.
-    /// `restarts` is the restart count of the run whose log can be read next.
+    /// Returns whether lines are lost because a run before the one with this restart count wasn't read to its end.
     pub(super) fn has_unread_run_before(&self, restarts: u32) -> bool {
         let Some(last_run) = self.last_run_read() else {
             return false;
         };
-        let expected_run = if self.completed_run == Some(last_run) {
-            last_run + 1
-        } else {
-            last_run
-        };
-        restarts > expected_run
+        let is_completed = self.completed_run == Some(last_run);
+        restarts > last_run + u32::from(is_completed)
     }
 }
 
 impl Tails {
-    /// Marks all containers of a Pod as ended, if the Pod has ended (`is_finished`) or was deleted (`is_deleted`). The Pod's
-    /// status doesn't always show that: that of an evicted Pod names no containers any more, and that of a Pod on a
-    /// lost node still shows them as running.
+    /// Marks all containers of a Pod as ended, if the Pod has finished or was deleted. Its status doesn't always show
+    /// that: an evicted Pod names no containers any more, and a Pod on a lost node still shows them as running.
     pub(super) fn update_pod_phase(&mut self, uid: &str, is_finished: bool, is_deleted: bool) {
         if !is_finished && !is_deleted {
             return;
@@ -128,6 +110,7 @@ impl Tails {
         }
     }
 
+    /// Stores the current status of a container, and begins to track it if it is new.
     pub(super) fn update_container(
         &mut self,
         container: Container,
@@ -177,41 +160,31 @@ impl Tails {
         self.drop_deleted_pods(now);
     }
 
-    /// Removes deleted containers from the list of last read log lines that the Ingestor's status keeps. Does
-    /// nothing before the list of Pods is complete.
+    /// Removes deleted containers from the stored progress, once the list of Pods is complete.
     pub(super) fn prune_progress(&mut self) {
         if self.is_pod_list_complete {
-            let tails = &self.tails;
-            let is_known = |container: &Container| tails.contains_key(container);
-            self.progress
-                .last
-                .retain(|container, _| is_known(container));
-            self.progress
-                .ended
-                .retain(|container, _| is_known(container));
+            let Lines { last, ended, .. } = &mut self.progress;
+            last.retain(|container, _| self.tails.contains_key(container));
+            ended.retain(|container, _| self.tails.contains_key(container));
         }
     }
 
-    /// Forgets the containers of deleted Pods, since their logs have no more lines. A container whose log is still
-    /// being read is forgotten when the log ends.
+    /// Forgets the containers of deleted Pods. One whose log is still being read is forgotten when the log ends.
     pub(super) fn drop_deleted_pods(&mut self, now: Now) {
-        let deleted = self.tails.iter().filter(|(_, tail)| {
-            let is_reading = matches!(tail.step, Step::Reading { .. });
-            tail.is_deleted && !is_reading
-        });
+        let is_due = |tail: &Tail| tail.is_deleted && !matches!(tail.step, Step::Reading(_));
+        let deleted = self.tails.iter().filter(|(_, tail)| is_due(tail));
         let deleted: Vec<Container> = deleted.map(|(container, _)| container.clone()).collect();
         for container in deleted {
             self.drop_if_deleted(now, &container);
         }
     }
 
-    /// Forgets a container of a deleted Pod, unless its log is still being read. If some of its lines were never
-    /// read, records that they are missing.
+    /// Forgets a container if its Pod was deleted. Records a gap if some of its lines were never read.
     pub(super) fn drop_if_deleted(&mut self, now: Now, container: &Container) {
         let Some(tail) = self.tails.get(container).filter(|tail| tail.is_deleted) else {
             return;
         };
-        // For containers without a place, `Missed::Containers` was reported already.
+        // For containers that aren't followed, `Missed::Containers` was reported already.
         let has_slot = tail.is_followed || self.overflow_since.is_none();
         if has_slot && !tail.is_fully_read() {
             let unread = tail.next_run_to_read().unwrap_or(tail.status.restarts);
@@ -231,8 +204,8 @@ impl Tails {
             return;
         };
         let restarts = tail.status.restarts;
-        let is_stored =
-            tail.last_read.map(|last| last.mark) == tail.last_stored.map(|last| last.mark);
+        let mark = |last: Option<Last>| last.map(|last| last.mark);
+        let is_stored = mark(tail.last_read) == mark(tail.last_stored);
         let is_finished =
             tail.status.is_finished && tail.completed_run == Some(restarts) && is_stored;
         if tail.is_followed && is_finished && self.progress.ended.len() < MAX_ENDED {
@@ -243,8 +216,7 @@ impl Tails {
         }
     }
 
-    /// Repeats from time to time the report that there are more containers than the source can follow. All these
-    /// reports are about one gap (a period with missing events), which gets longer.
+    /// Extends the gap that says that there are more containers than can be followed, so that the status keeps it.
     pub(super) fn extend_overflow_gap(&mut self, now: Now) {
         // Another gap is shown for as long before it gives way.
         let reported_at = self.progress.gap.map_or(0, |gap| gap.until.0);
@@ -259,12 +231,11 @@ impl Tails {
         }
     }
 
-    /// Returns the container whose log is to be read next, with its restart count. Only a limited number of an
-    /// Ingestor's containers are followed at once. If there is room for more, this also chooses some of the others.
+    /// Returns the container whose log is to be read next, with its restart count. Also begins to follow further
+    /// containers while there are free slots, and records a gap if there are too few.
     pub(super) fn next_container(&mut self, now: Now) -> Option<(Container, u32)> {
         let followed = self.tails.values().filter(|tail| tail.is_followed).count();
-        // Until the list of Pods is complete, containers that haven't appeared yet keep their places in the
-        // status.
+        // Until the list of Pods is complete, containers that haven't appeared yet keep their slots.
         let last = self.progress.last.keys();
         let unseen = last.filter(|container| !self.tails.contains_key(*container));
         let mut free_slots = MAX_FOLLOWED.saturating_sub(followed + unseen.count());
@@ -282,7 +253,7 @@ impl Tails {
             let is_due = match tail.step {
                 Step::Idle => true,
                 Step::Waiting(until) => until <= now.instant,
-                Step::Reading { .. } => false,
+                Step::Reading(_) => false,
             };
             if next.is_none() && tail.is_followed && is_due {
                 next = Some((container.clone(), restarts));

@@ -5,13 +5,22 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use super::{
-    Container, DENIED_WAIT, ENDED_BACKOFF, FAILING_FROM, FAILURE_BACKOFF, Last, Line, Log,
-    MAX_HELD, MAX_HELD_BYTES, Mark, PROBE_EVERY, REORDER_NANOS, Step, Tail, Tails, Unread,
+    Container, DENIED_WAIT, ENDED_BACKOFF, FAILING_FROM, FAILURE_BACKOFF, Line, Log, MAX_HELD,
+    MAX_HELD_BYTES, Mark, OpenLog, PROBE_EVERY, REORDER_NANOS, Step, Tail, Tails, Unread,
 };
 use crate::{Missed, Now, backoff};
 
 /// Shortest and longest wait before a log is read again.
 type Waits = (Duration, Duration);
+
+impl Tail {
+    fn open_log(&self) -> Option<OpenLog> {
+        match self.step {
+            Step::Reading(log) => Some(log),
+            Step::Idle | Step::Waiting(_) => None,
+        }
+    }
+}
 
 impl Tails {
     /// Returns the next log to read from the API server, if there is one.
@@ -20,7 +29,7 @@ impl Tails {
         if !(self.needs_scan || is_scan_due) {
             return None;
         }
-        let is_reading = |tail: &Tail| matches!(tail.step, Step::Reading { .. });
+        let is_reading = |tail: &Tail| tail.open_log().is_some();
         // After a denial, a single log is opened first, to see whether the right is there again.
         let is_probing = self.is_denied && self.tails.values().any(is_reading);
         if is_probing {
@@ -34,23 +43,22 @@ impl Tails {
         };
         let since = self.progress.since.0.saturating_mul(1_000_000);
         let tail = self.tails.get_mut(&container)?;
-        let gap_start = tail.has_unread_run_before(restarts);
-        let gap_start =
-            gap_start.then(|| tail.gap_start(restarts.saturating_sub(1), self.progress.since));
+        let gap_start = tail.gap_start(restarts.saturating_sub(1), self.progress.since);
+        let gap_start = tail.has_unread_run_before(restarts).then_some(gap_start);
         let skip_until = tail.last_read.filter(|last| last.restarts == restarts);
         let skip_until = skip_until.map(|last| last.mark);
         let from = skip_until.map_or(since, |mark| mark.nanos);
         let is_current = tail.status.restarts == restarts;
         let follows = is_current && tail.status.is_running;
         tail.held_lines.clear();
-        tail.step = Step::Reading {
+        tail.step = Step::Reading(OpenLog {
             restarts,
             follows,
             skip_until,
-            last: None,
-            breaks_off: false,
-            before: tail.last_read,
-        };
+            last_received: None,
+            ends_with_error: false,
+            read_before: tail.last_read,
+        });
         let log = Log {
             pod: tail.pod.clone(),
             previous: !is_current,
@@ -64,14 +72,13 @@ impl Tails {
         Some(log)
     }
 
-    /// Records that there is no log to read now. The source looks again when something changes, such as a Pod, or
-    /// when the wait for a log is over.
+    /// Records that there is no log to read now, and when the first wait for a log is over.
     fn schedule_wakeup(&mut self) {
         let followed = self.tails.values().filter(|tail| tail.is_followed);
         self.is_failing = followed.clone().any(|tail| tail.failures >= FAILING_FROM);
         let bounds = followed.filter_map(|tail| match tail.step {
             Step::Waiting(until) if tail.next_run_to_read().is_some() => Some(until),
-            Step::Idle | Step::Waiting(_) | Step::Reading { .. } => None,
+            Step::Idle | Step::Waiting(_) | Step::Reading(_) => None,
         });
         (self.needs_scan, self.scan_at) = (false, bounds.min());
     }
@@ -81,20 +88,19 @@ impl Tails {
         self.needs_scan |= self.is_denied;
         self.is_denied = false;
         if let Some(tail) = self.tails.get_mut(container)
-            && matches!(tail.step, Step::Reading { follows: true, .. })
+            && tail.open_log().is_some_and(|log| log.follows)
         {
             tail.failures = 0;
         }
     }
 
-    /// Processes a line of a container's log, which begins with its time. `is_cut`: the line was too long, and this
-    /// is its beginning.
+    /// Processes a line of a container's log, which begins with its time. `is_cut`: this is only its beginning.
     pub fn on_line(&mut self, now: Now, container: &Container, line: &Bytes, is_cut: bool) {
         let parsed = parse_line(line);
         if let Some(tail) = self.tails.get_mut(container)
-            && let Step::Reading { breaks_off, .. } = &mut tail.step
+            && let Step::Reading(log) = &mut tail.step
         {
-            *breaks_off = parsed.is_none();
+            log.ends_with_error = parsed.is_none();
         }
         let Some((nanos, text)) = parsed else {
             return;
@@ -104,29 +110,22 @@ impl Tails {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let Step::Reading {
-            restarts,
-            skip_until,
-            last,
-            ..
-        } = &mut tail.step
-        else {
+        let Step::Reading(log) = &mut tail.step else {
             return;
         };
-        let same_time = last.filter(|last| last.nanos == nanos);
+        let same_time = log.last_received.filter(|last| last.nanos == nanos);
         let number = same_time.map_or(0, |last| last.number.saturating_add(1));
         let mark = Mark { nanos, number };
-        *last = Some(mark);
-        let restarts = *restarts;
+        log.last_received = Some(mark);
         let line = Line {
             container: container.clone(),
             pod: tail.pod.clone(),
-            restarts,
+            restarts: log.restarts,
             mark,
             text,
             is_cut,
         };
-        let Some(resume_mark) = *skip_until else {
+        let Some(resume_mark) = log.skip_until else {
             if nanos >= since {
                 self.buffer_line(now, line);
             }
@@ -134,7 +133,7 @@ impl Tails {
         };
         if mark <= resume_mark {
             if mark == resume_mark {
-                *skip_until = None;
+                log.skip_until = None;
                 tail.held_lines.clear();
             }
             return;
@@ -144,7 +143,7 @@ impl Tails {
         let is_near = nanos.saturating_sub(resume_mark.nanos) < REORDER_NANOS;
         let bytes: usize = tail.held_lines.iter().map(|line| line.text.len()).sum();
         if !is_near || tail.held_lines.len() >= MAX_HELD || bytes >= MAX_HELD_BYTES {
-            *skip_until = None;
+            log.skip_until = None;
             self.release_held_lines(now, container);
         }
     }
@@ -156,28 +155,20 @@ impl Tails {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let current_run = tail.status.restarts;
-        let is_current_run = tail.status.is_from_current_run(nanos);
-        let Step::Reading {
-            restarts,
-            skip_until,
-            ..
-        } = &mut tail.step
-        else {
+        let Step::Reading(log) = &mut tail.step else {
             return;
         };
-        if *restarts >= current_run || !is_current_run {
+        let restarts = tail.status.restarts;
+        if log.restarts >= restarts || !tail.status.is_from_current_run(nanos) {
             return;
         }
-        let was_fully_read = tail.followed_to_end.max(tail.completed_run) >= Some(*restarts);
-        let gap_start = tail
-            .last_read
-            .map_or(self.progress.since, |last| last.mark.millis());
-        *restarts = current_run;
-        // The last line that was read stands in the log of the previous start.
-        *skip_until = None;
+        let was_fully_read = tail.followed_to_end.max(tail.completed_run) >= Some(log.restarts);
+        let last_line = tail.last_read.map(|last| last.mark.millis());
+        let gap_start = last_line.unwrap_or(self.progress.since);
+        log.restarts = restarts;
+        // The last line that was read stands in the log of the previous run.
+        log.skip_until = None;
         for line in std::mem::take(&mut tail.held_lines) {
-            let restarts = current_run;
             self.buffer_line(now, Line { restarts, ..line });
         }
         if !was_fully_read {
@@ -185,9 +176,8 @@ impl Tails {
         }
     }
 
-    /// Sends log lines to the journal that were held back after the log was opened again, since they could be
-    /// repetitions. The last line that had been read before would have shown that, but the log doesn't have it any
-    /// more. So they count as new, and lines before them may be missing, which is recorded.
+    /// Takes the held lines as new, since the log doesn't have the last line that was read before. Records a gap:
+    /// lines before them may be missing.
     fn release_held_lines(&mut self, now: Now, container: &Container) {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
@@ -201,8 +191,7 @@ impl Tails {
 
     fn buffer_line(&mut self, now: Now, line: Line) {
         if let Some(tail) = self.tails.get_mut(&line.container) {
-            let (restarts, mark) = (line.restarts, line.mark);
-            tail.last_read = Some(Last { restarts, mark });
+            tail.last_read = Some(line.as_last());
             tail.is_at_end = false;
         }
         if line.is_cut {
@@ -218,31 +207,23 @@ impl Tails {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let Step::Reading {
-            restarts,
-            follows,
-            skip_until,
-            breaks_off,
-            before,
-            ..
-        } = tail.step
-        else {
+        let Some(log) = tail.open_log() else {
             return;
         };
-        if breaks_off && !follows {
+        if log.ends_with_error && !log.follows {
             self.on_log_failed(now, container, Unread::Nothing, jitter);
             return;
         }
-        if follows {
-            tail.is_at_end = skip_until.is_none() && restarts == tail.status.restarts;
-            if skip_until.is_none() {
-                tail.followed_to_end = Some(restarts);
+        if log.follows {
+            tail.is_at_end = log.skip_until.is_none() && log.restarts == tail.status.restarts;
+            if log.skip_until.is_none() {
+                tail.followed_to_end = Some(log.restarts);
             }
             // Whether all was read is only known when it is read again after the container's end.
             self.back_off(now, container, ENDED_BACKOFF, jitter);
             return;
         }
-        if skip_until.is_some() {
+        if log.skip_until.is_some() {
             self.release_held_lines(now, container);
         }
         let Some(tail) = self.tails.get_mut(container) else {
@@ -251,9 +232,9 @@ impl Tails {
         (tail.step, tail.failures) = (Step::Idle, 0);
         // Where a node dies while it answers, the API server ends the answer as if it were whole. So a log was read
         // to its end when its last line is the same as before.
-        if tail.last_read == before {
-            tail.is_at_end = restarts == tail.status.restarts;
-            tail.completed_run = Some(restarts);
+        if tail.last_read == log.read_before {
+            tail.is_at_end = log.restarts == tail.status.restarts;
+            tail.completed_run = Some(log.restarts);
             if self.buffer.is_empty() && self.in_flight.is_none() {
                 self.clear_unstored(container);
             }
@@ -268,10 +249,7 @@ impl Tails {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let Step::Reading {
-            restarts, follows, ..
-        } = tail.step
-        else {
+        let Some(log) = tail.open_log() else {
             return;
         };
         // Its file may be missing for a moment, and a kubelet that has just begun doesn't know its Pods yet.
@@ -283,11 +261,12 @@ impl Tails {
                 (tail.step, tail.failures) = (Step::Idle, 0);
                 self.clear_unstored(container);
             }
-            Unread::Nothing if !follows && is_permanent => {
-                (tail.completed_run, tail.step, tail.failures) = (Some(restarts), Step::Idle, 0);
+            Unread::Nothing if !log.follows && is_permanent => {
+                tail.completed_run = Some(log.restarts);
+                (tail.step, tail.failures) = (Step::Idle, 0);
                 // Nothing is missing where the log went after it was read to its end, as in every rollout.
                 if !tail.is_at_end {
-                    let since = tail.gap_start(restarts, self.progress.since);
+                    let since = tail.gap_start(log.restarts, self.progress.since);
                     self.record_gap(now, Missed::Lines, since);
                 }
                 self.clear_unstored(container);
@@ -295,7 +274,7 @@ impl Tails {
                 self.drop_if_deleted(now, container);
             }
             Unread::Nothing | Unread::Lost => {
-                self.back_off(now, container, FAILURE_BACKOFF, jitter)
+                self.back_off(now, container, FAILURE_BACKOFF, jitter);
             }
         }
     }
@@ -318,9 +297,9 @@ impl Tails {
         }
         self.probed_at = Some(now.instant);
         self.extend_overflow_gap(now);
-        let is_open = |tail: &Tail| matches!(tail.step, Step::Reading { follows: true, .. });
-        let found = self.tails.iter().find(|(_, tail)| is_open(tail));
-        found.map(|(container, tail)| (tail.pod.clone(), container.name.clone()))
+        let is_followed = |tail: &Tail| tail.open_log().is_some_and(|log| log.follows);
+        let (container, tail) = self.tails.iter().find(|(_, tail)| is_followed(tail))?;
+        Some((tail.pod.clone(), container.name.clone()))
     }
 
     /// Stops reading all logs, since the right to read them is missing. After a while, one of them is tried again.
@@ -341,10 +320,8 @@ impl Tails {
 
 /// Returns the time at the beginning of a log line, in nanoseconds since 1970, and the line's text.
 fn parse_line(line: &Bytes) -> Option<(i64, Bytes)> {
-    let end = line
-        .iter()
-        .position(|byte| *byte == b' ')
-        .unwrap_or(line.len());
+    let space = line.iter().position(|byte| *byte == b' ');
+    let end = space.unwrap_or(line.len());
     let time = std::str::from_utf8(line.get(..end)?).ok()?;
     let time: jiff::Timestamp = time.parse().ok()?;
     let nanos = i64::try_from(time.as_nanosecond()).ok()?;

@@ -23,7 +23,6 @@ struct Server {
     compacted: Version,
     /// The version up to which the open watch has sent changes.
     watch: Option<Version>,
-    /// When the open watch is to end.
     watch_ends_at: Option<Instant>,
     /// True if a watch from a forgotten version ends without an error, as on GKE.
     is_silent: bool,
@@ -76,14 +75,10 @@ impl Server {
         }
         let objects = self.at(version);
         let mut rest = objects.range(from..);
-        let objects = rest.by_ref().take(limit);
-        Ok(Page {
-            objects: objects.map(|(_, object)| object.clone()).collect(),
-            version,
-            next: rest
-                .next()
-                .map(|(name, _)| format!("{version}:{name}").into()),
-        })
+        let objects = rest.by_ref().take(limit).map(|(_, object)| object.clone());
+        let objects = objects.collect();
+        let next = rest.next().map(|(name, _)| format!("{version}:{name}"));
+        Ok(page(objects, version, next.as_deref()))
     }
 
     /// Returns the next change from the open watch.
@@ -102,8 +97,7 @@ impl Server {
         Some(if *exists {
             WatchEvent::Put(object)
         } else {
-            let gone = true;
-            WatchEvent::Gone(Object { gone, ..object })
+            WatchEvent::Gone(deleted(object))
         })
     }
 
@@ -120,13 +114,12 @@ struct World {
     random: StdRng,
     server: Server,
     bench: Bench,
-    following: Following,
     /// How far the objects were read, as the Ingestor's status says. Another core continues from there.
     saved: Progress,
     journal: BTreeSet<String>,
-    /// `resourceVersion` after which every change of the objects must be in the journal; `None`: there is none yet.
+    /// `resourceVersion` after which every change must be in the journal; `None`: there is none yet.
     since: Option<Version>,
-    /// True if the source has reported that deletions may be missing, so that missing ones are no error.
+    /// True if the source has reported that deletions may be missing.
     may_miss_deletions: bool,
 }
 
@@ -145,17 +138,12 @@ impl World {
         } else {
             Initial::Emit
         };
-        let following = Following {
-            deletions: random.random(),
-            ..following(initial)
-        };
         let mut bench = Bench::new(initial, Progress::default());
-        bench.feed = Feed::new(following, Progress::default());
+        bench.feed.following.deletions = random.random();
         Self {
             random,
             server,
             bench,
-            following,
             saved: Progress::default(),
             journal: BTreeSet::new(),
             since: None,
@@ -163,8 +151,7 @@ impl World {
         }
     }
 
-    /// Simulates one step: objects are read from the API server, and the journal answers. Unless `is_calm` is set, a
-    /// random failure may happen as well.
+    /// Simulates one step of the API server and the journal. Unless `is_calm`, a random failure may happen as well.
     fn step(&mut self, is_calm: bool) {
         if !is_calm {
             self.disturb();
@@ -183,19 +170,17 @@ impl World {
         if self.random.random_ratio(1, 5) {
             self.save();
         }
-        let gap = self.bench.feed.progress().gap;
-        self.may_miss_deletions |= gap.is_some_and(|gap| gap.missed == Missed::Deletions);
+        self.may_miss_deletions |= self.bench.missed() == Some(Missed::Deletions);
         self.bench.clock.advance(Duration::from_millis(300));
     }
 
-    /// Stores the source's progress in the Ingestor's status. From the first stored position on, nothing may be
-    /// missed.
+    /// Stores the progress as a status does. From the first stored position on, nothing may be missed.
     fn save(&mut self) {
         self.saved = self.bench.feed.progress().clone();
         if let Some(place) = &self.saved.place
             && self.since.is_none()
         {
-            self.since = Some(match (self.following.initial, place) {
+            self.since = Some(match (self.bench.feed.following.initial, place) {
                 (Initial::Skip, WatchPosition::After(version)) => *version,
                 _ => 0,
             });
@@ -207,7 +192,7 @@ impl World {
             0..30 => self.server.change(&mut self.random),
             // Another core takes over.
             30 => {
-                self.bench.feed = Feed::new(self.following, self.saved.clone());
+                self.bench.feed = Feed::new(self.bench.feed.following, self.saved.clone());
                 self.server.watch = None;
             }
             // The API server is started anew, and knows nothing of earlier changes.
@@ -224,11 +209,8 @@ impl World {
 
     fn answer(&mut self, is_lost: bool) {
         let now = self.bench.now();
-        if self
-            .server
-            .watch_ends_at
-            .is_some_and(|ends| ends <= now.instant)
-        {
+        let watch_ends_at = self.server.watch_ends_at;
+        if watch_ends_at.is_some_and(|at| at <= now.instant) {
             self.server.watch = None;
         }
         if self.server.watch.is_none() {
@@ -242,32 +224,28 @@ impl World {
             let (message, wait) = (String::new(), None);
             return self.bench.fail(Failure::Lost { message, wait });
         }
+        let (feed, newest) = (&mut self.bench.feed, self.server.version);
         let max_objects = self.random.random_range(1..9);
-        let newest = self.server.version;
+        let list = |version, limit: usize, token: Option<Box<str>>| {
+            let limit = limit.min(max_objects);
+            self.server.page(version, limit, token.as_deref())
+        };
         match ask {
-            Ask::Look => self.bench.feed.on_current_version(now, newest),
-            Ask::Page { limit, token } => {
-                match self
-                    .server
-                    .page(newest, limit.min(max_objects), token.as_deref())
-                {
-                    Ok(page) => self.bench.feed.on_page(now, page, 100),
-                    Err(failure) => self.bench.fail(failure),
-                }
-            }
+            Ask::Look => feed.on_current_version(now, newest),
+            Ask::Page { limit, token } => match list(newest, limit, token) {
+                Ok(page) => feed.on_page(now, page, 100),
+                Err(failure) => self.bench.fail(failure),
+            },
             Ask::Past {
                 version,
                 limit,
                 token,
-            } => match self
-                .server
-                .page(version, limit.min(max_objects), token.as_deref())
-            {
-                Ok(page) => self.bench.feed.on_earlier_page(now, page, 100),
+            } => match list(version, limit, token) {
+                Ok(page) => feed.on_earlier_page(now, page, 100),
                 Err(failure) => self.bench.fail(failure),
             },
             Ask::Watch(from) => {
-                self.bench.feed.on_watch_opened(now.instant);
+                feed.on_watch_opened(now.instant);
                 self.server.watch = Some(from);
                 self.server.watch_ends_at = Some(now.instant + WATCH);
             }
@@ -309,7 +287,7 @@ impl World {
         let existing: Vec<Object> = existing.collect();
         let newest = existing.iter().filter(|object| object.version > since);
         let mut expected: BTreeSet<String> = newest.map(Object::id).collect();
-        if self.following.deletions && !self.may_miss_deletions {
+        if self.bench.feed.following.deletions && !self.may_miss_deletions {
             let lives: BTreeSet<&str> = existing.iter().map(|object| &*object.uid).collect();
             let sent = self.journal.iter();
             let sent = sent.filter_map(|id| id.split('/').nth(1));
@@ -331,7 +309,7 @@ fn newest_versions_survive_crashes() {
         let missing = world.missing_in_journal();
         assert!(missing.is_empty(), "seed {seed}: {missing:?}");
         assert!(!world.journal.is_empty(), "seed {seed}");
-        strict += u32::from(world.following.deletions && !world.may_miss_deletions);
+        strict += u32::from(world.bench.feed.following.deletions && !world.may_miss_deletions);
     }
     assert!(strict > 30, "deletions were checked in {strict} histories");
 }
@@ -348,8 +326,7 @@ fn changes_after_a_restore_are_sent() {
         let version = world.server.version.saturating_sub(behind);
         world.server.restore(version);
         world.missing_in_journal();
-        let gap = world.bench.feed.progress().gap.map(|gap| gap.missed);
-        assert_eq!(gap, Some(Missed::Restored), "seed {seed}");
+        assert_eq!(world.bench.missed(), Some(Missed::Restored), "seed {seed}");
         world.since = Some(version);
         world.journal.clear();
         for _ in 0..20 {

@@ -1,26 +1,19 @@
 //! Tests a source of log lines with random histories: containers write, end and start again while cores die and
 //! answers get lost.
 
-use std::collections::BTreeSet;
-
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
 use super::*;
 
 /// A container that writes, ends, and starts again; API servers show the logs of its last two starts.
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "four facts that are true and false by themselves"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 #[derive(Default)]
 struct FakePod {
     starts: Vec<Vec<i64>>,
     is_running: bool,
     /// Number of the container's starts that the Pod's status has shown to the source.
     reported_starts: usize,
-    /// True if the container won't start again.
     is_finished: bool,
-    /// True if the Pod was deleted. `shown_gone`: the source knows that.
     is_deleted: bool,
     is_deletion_reported: bool,
 }
@@ -50,45 +43,38 @@ impl World {
     fn new(seed: u64) -> Self {
         Self {
             random: StdRng::seed_from_u64(seed),
-            bench: Bench::new(progress_since(1)),
+            bench: Bench::new(&[]),
             pods: BTreeMap::new(),
             open: BTreeMap::new(),
             journal: BTreeSet::new(),
-            saved: progress_since(1),
+            saved: initial_progress(),
             nanos: SECOND,
         }
     }
 
     fn report_pods(&mut self) {
-        let shown: Vec<Object> = self
-            .pods
-            .iter_mut()
-            .filter(|(_, fake)| !fake.is_deletion_reported)
-            .map(|(name, fake)| {
-                (fake.reported_starts, fake.is_deletion_reported) =
-                    (fake.starts.len(), fake.is_deleted);
-                let restarts = u32::try_from(fake.starts.len() - 1).unwrap();
-                let state = if fake.is_running {
-                    "running"
-                } else {
-                    "terminated"
-                };
-                let phase = if fake.is_finished {
-                    "Succeeded"
-                } else {
-                    "Running"
-                };
-                Object {
-                    gone: fake.is_deleted,
-                    ..with_status(
-                        &pod(name, restarts, state, restarts > 0),
-                        json!({ "phase": phase }),
-                    )
-                }
-            })
-            .collect();
-        self.bench.update_pods(&shown);
-        self.bench.tails.pod_list_complete(self.bench.now());
+        let mut pods = Vec::new();
+        for (name, fake) in &mut self.pods {
+            if std::mem::replace(&mut fake.is_deletion_reported, fake.is_deleted) {
+                continue;
+            }
+            fake.reported_starts = fake.starts.len();
+            let restarts = u32::try_from(fake.starts.len() - 1).unwrap();
+            let state = if fake.is_running {
+                "running"
+            } else {
+                "terminated"
+            };
+            let phase = if fake.is_finished {
+                "Succeeded"
+            } else {
+                "Running"
+            };
+            let mut pod = with_status(pod(name, restarts, state), json!({ "phase": phase }));
+            pod.gone = fake.is_deleted;
+            pods.push(pod);
+        }
+        self.bench.list_pods(&pods);
     }
 
     fn disturb(&mut self) {
@@ -125,18 +111,13 @@ impl World {
             assert!(!ended.contains_key(&log.container), "all of it is told");
             let written = &self.pods[&log.container.pod];
             if written.is_deleted {
-                let nothing = Unread::Nothing;
-                self.bench
-                    .tails
-                    .on_log_failed(now, &log.container, nothing, 0.5);
+                self.bench.fail_log(&log.pod, Unread::Nothing);
                 continue;
             }
             let back = usize::from(log.previous) + 1;
             let start = written.starts.len() - back;
-            let from = written.starts[start].iter();
-            let from = from
-                .take_while(|nanos| **nanos < log.since * SECOND)
-                .count();
+            let is_older = |nanos: &i64| *nanos < log.since * SECOND;
+            let from = written.starts[start].partition_point(is_older);
             self.open.insert(log.container, (start, from, log.follow));
         }
         let mut ended = Vec::new();
@@ -145,10 +126,7 @@ impl World {
             let buffered = self.bench.tails.buffer.len();
             for _ in 0..self.random.random_range(0..4) {
                 if let Some(nanos) = written.starts[*start].get(*at) {
-                    let line = format!("{} x", rfc3339(*nanos));
-                    self.bench
-                        .tails
-                        .on_line(now, container, &line.into(), false);
+                    self.bench.write_line(&container.pod, *nanos, "x");
                     *at += 1;
                 }
             }
@@ -172,9 +150,7 @@ impl World {
             .filter(|container| !self.open.contains_key(container))
             .collect();
         for container in lost {
-            self.bench
-                .tails
-                .on_log_failed(now, &container, Unread::Lost, 0.5);
+            self.bench.fail_log(&container.pod, Unread::Lost);
         }
     }
 
@@ -220,14 +196,10 @@ impl World {
         let mut all = BTreeSet::new();
         for (name, written) in &self.pods {
             for start in &written.starts {
-                let mut last = None;
-                for nanos in start {
-                    let number = match last {
-                        Some((before, number)) if before == *nanos => number + 1,
-                        _ => 0,
-                    };
-                    last = Some((*nanos, number));
-                    all.insert(format!("line/{name}/a/{nanos}/{number}"));
+                for same_time in start.chunk_by(i64::eq) {
+                    for (number, nanos) in same_time.iter().enumerate() {
+                        all.insert(format!("line/{name}/a/{nanos}/{number}"));
+                    }
                 }
             }
         }
@@ -247,11 +219,8 @@ fn every_line_is_sent_or_in_a_gap() {
             world.step(true);
         }
         let written = world.all_line_ids();
-        assert!(
-            world.journal.is_subset(&written),
-            "seed {seed}: {:?}",
-            &world.journal - &written
-        );
+        let invented = &world.journal - &written;
+        assert!(invented.is_empty(), "seed {seed}: {invented:?}");
         if world.bench.tails.progress().gaps == 0 {
             let missing = &written - &world.journal;
             assert!(missing.is_empty(), "seed {seed}: {missing:?}");
