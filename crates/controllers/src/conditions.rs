@@ -44,6 +44,16 @@ impl ConditionState {
         }
     }
 
+    /// Returns a state with the status `True`.
+    pub(crate) fn ok(reason: &str, message: impl Into<String>) -> Self {
+        Self::new(true, reason, message)
+    }
+
+    /// Returns a state with the status `False`.
+    pub(crate) fn not_ok(reason: &str, message: impl Into<String>) -> Self {
+        Self::new(false, reason, message)
+    }
+
     /// Returns the Kubernetes condition. `old` are the conditions that the object has: the time of the last
     /// transition stays while the condition's status stays.
     pub fn to_condition(
@@ -59,21 +69,32 @@ impl ConditionState {
             None => "Unknown",
         };
         let end = self.message.floor_char_boundary(MAX_MESSAGE_BYTES);
-        let unchanged = old
-            .iter()
-            .find(|old_one| old_one.type_ == kind.as_str() && old_one.status == status);
+        let is_unchanged = |old: &&Condition| old.type_ == kind.as_str() && old.status == status;
+        let unchanged = old.iter().find(is_unchanged);
+        let transition = unchanged.map(|old| old.last_transition_time.0);
         Condition {
             type_: kind.as_str().to_owned(),
             status: status.to_owned(),
             reason: self.reason.clone(),
             message: self.message.get(..end).unwrap_or_default().to_owned(),
             observed_generation: generation,
-            last_transition_time: unchanged.map_or_else(
-                || Time(time(now)),
-                |old_one| old_one.last_transition_time.clone(),
-            ),
+            last_transition_time: Time(transition.unwrap_or_else(|| time(now))),
         }
     }
+}
+
+/// Returns the conditions of a Destination or a rule, which has the conditions `old` so far.
+pub(crate) fn accepted_and_ready(
+    accepted: &ConditionState,
+    ready: &ConditionState,
+    old: &[Condition],
+    generation: Option<i64>,
+    now: Millis,
+) -> Vec<Condition> {
+    vec![
+        accepted.to_condition(ConditionType::Accepted, old, generation, now),
+        ready.to_condition(ConditionType::Ready, old, generation, now),
+    ]
 }
 
 #[cfg(test)]
@@ -82,7 +103,7 @@ mod tests {
 
     #[test]
     fn long_message_is_truncated() {
-        let state = ConditionState::new(false, "Refused", "ä".repeat(40_000));
+        let state = ConditionState::not_ok("Refused", "ä".repeat(40_000));
         let condition = state.to_condition(ConditionType::Ready, &[], None, Millis(0));
         assert_eq!(condition.message.len(), MAX_MESSAGE_BYTES);
     }

@@ -6,8 +6,7 @@
 //!      └──────────────────────────┘
 //! ```
 //!
-//! The pure `delivery` decides what is sent when. A core that takes over goes on from the position in
-//! the status.
+//! The pure `delivery` decides what is sent when. A core that takes over goes on from the position in the status.
 
 mod memory;
 mod metrics;
@@ -64,9 +63,8 @@ pub async fn manage(context: Arc<Context>, metrics: Metrics) {
         }
         let all = store.state();
         let owned_by_uid = owned_destinations(&context, &all);
-        let generations = owned_by_uid
-            .iter()
-            .map(|(uid, it)| (uid.clone(), it.metadata.generation));
+        let owned = owned_by_uid.iter();
+        let generations = owned.map(|(uid, it)| (uid.clone(), it.metadata.generation));
         let now = context.clock.instant();
         for (uid, generation) in loops.reconcile(generations.collect(), now) {
             let Some(&destination) = owned_by_uid.get(&uid) else {
@@ -89,9 +87,8 @@ fn owned_destinations<'a>(
     let owned_by_uid = all.iter().filter_map(|destination| {
         let destination = destination.0.as_ref().ok()?;
         let uid = IngestorUid(destination.metadata.uid.as_deref()?.into());
-        owned
-            .contains(&Bucket::of(&uid))
-            .then_some((uid, destination))
+        let is_owned = owned.contains(&Bucket::of(&uid));
+        is_owned.then_some((uid, destination))
     });
     owned_by_uid.collect()
 }

@@ -19,11 +19,11 @@ use journal::{
     facts::Refusal,
 };
 
-/// How long to wait for the gateway that has an Ingestor's objects or log lines so far, before another one gets
-/// them. After a broken connection or the start of this core, it takes less than that to reach the gateway.
+/// How long to wait for the gateway that has the events so far, before another one gets them. After a broken
+/// connection or the start of this core, it takes less than that to reach the gateway.
 const FAILOVER_AFTER: Duration = Duration::from_secs(10);
 
-/// How long to send no objects or log lines to a gateway that is stopping, or whose release is too old for them.
+/// How long to send nothing to a gateway that is stopping, or whose release is too old.
 const AVOID_FOR: Duration = Duration::from_secs(30);
 
 /// How long a journal recognises a Kubernetes object that it gets again in the same version. A core that was away
@@ -40,13 +40,13 @@ const CHANGE_HEADER: &str = "change";
 #[derive(Debug)]
 pub(crate) struct GatewayChoice {
     uid: IngestorUid,
-    /// Id of the journal that has the Ingestor's objects or log lines so far; `None`: no journal has any.
+    /// Id of the journal that has the events so far; `None`: no journal has any.
     log: Option<LogId>,
     /// Since when the journal in `log` can't be reached.
     unreachable_since: Option<Instant>,
-    /// Gateways that accept no objects or log lines at present, and until when not to ask them.
+    /// Gateways that accept no events at present, and until when not to ask them.
     avoided: HashMap<LogId, Instant>,
-    /// True if the last gateway that refused objects or log lines is of a release that is too old for them.
+    /// True if the last gateway that refused events is of a release that is too old for them.
     is_too_old: bool,
 }
 
@@ -65,9 +65,8 @@ impl GatewayChoice {
         self.log
     }
 
-    /// Returns the journal that gets the next events from the objects or logs that an Ingestor follows. It is
-    /// another one than before only if `may_move` confirms that the Ingestor's status says how far these were read.
-    /// Otherwise the second journal could get events that the first one has.
+    /// Returns the gateway that gets the next events. It is another one than before only if `may_move` confirms that
+    /// the status has the current position. Otherwise the second journal could get events that the first one has.
     pub(crate) fn choose(
         &mut self,
         context: &Context,
@@ -167,18 +166,12 @@ pub(crate) async fn append(
 
 /// Returns the event that a version of a Kubernetes object becomes.
 pub(crate) fn object_event(uid: &IngestorUid, object: Object) -> Sourced {
-    let change = object
-        .gone
-        .then(|| (CHANGE_HEADER.into(), "deleted".into()));
+    let deletion = || (CHANGE_HEADER.into(), "deleted".into());
+    let change = object.gone.then(deletion);
     let content_type = ("content-type".into(), "application/json".into());
     let headers = std::iter::once(content_type).chain(change);
-    event(
-        uid,
-        object.id(),
-        OBJECT_KEY_WINDOW,
-        headers.collect(),
-        object.body,
-    )
+    let (id, headers) = (object.id(), headers.collect());
+    event(uid, id, OBJECT_KEY_WINDOW, headers, object.body)
 }
 
 /// Returns the event that a line of a container's log becomes.
@@ -197,6 +190,7 @@ pub(crate) fn line_event(uid: &IngestorUid, line: Line) -> Sourced {
     event(uid, id, LINE_KEY_WINDOW, headers, line.text)
 }
 
+/// Returns an event with a key by which a journal recognises a repetition within `window`.
 fn event(
     uid: &IngestorUid,
     id: String,

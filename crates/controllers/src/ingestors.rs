@@ -3,7 +3,7 @@
 mod index;
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
 };
 
@@ -22,7 +22,7 @@ use base::{Bucket, IngestorUid};
 use journal::changes::{Cursor, Since};
 
 /// Cache of the Ingestors that the watch has shown. Readers never wait for the watch.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Ingestors {
     cache: RwLock<Cache>,
     version: watch::Sender<u64>,
@@ -33,30 +33,15 @@ struct Cache {
     index: IngestorIndex,
     /// Ingestors of a list that is being received. They replace the known ones when the list is complete.
     listing: Option<BTreeMap<IngestorUid, Arc<Ingestor>>>,
-    /// UIDs of all Ingestors in the list that is being received, also of those whose fields can't be parsed.
-    listed_uids: HashSet<IngestorUid>,
     is_complete: bool,
-}
-
-impl Default for Ingestors {
-    fn default() -> Self {
-        Self {
-            cache: RwLock::default(),
-            version: watch::Sender::new(0),
-        }
-    }
 }
 
 impl Ingestors {
     /// Applies an event of the watch of Ingestors. Returns the Ingestors that were deleted.
     ///
-    /// An object that can't be read (written by another release) doesn't stop the watch: what was
-    /// known of it before goes on.
+    /// An object that can't be read (written by another release) doesn't stop the watch: its last version stays.
     pub fn apply(&self, event: Event<DeserializeGuard<Ingestor>>) -> Vec<IngestorUid> {
-        let deleted = {
-            let mut cache = self.cache.write();
-            cache.apply(event)
-        };
+        let deleted = self.cache.write().apply(event);
         self.version.send_modify(|version| *version += 1);
         deleted
     }
@@ -64,75 +49,68 @@ impl Ingestors {
     /// Returns the current version of an Ingestor.
     #[must_use]
     pub fn get(&self, uid: &IngestorUid) -> Option<Arc<Ingestor>> {
-        self.read(|cache| cache.index.get(uid).cloned())
+        self.cache.read().index.by_uid.get(uid).cloned()
     }
 
     /// Returns the Ingestor that owns the URL path for which `ingestor` asks, if that is another one.
     #[must_use]
     pub fn conflict(&self, ingestor: &Ingestor) -> Option<Owner> {
-        self.read(|cache| cache.index.conflict(ingestor).cloned())
+        self.cache.read().index.paths.conflict(ingestor).cloned()
     }
 
     /// Returns the Ingestors that have changed or were deleted since `cursor`, and those whose URL path has gone to
     /// another Ingestor since then. Also returns the cursor for the next call.
     #[must_use]
     pub fn since(&self, cursor: Cursor) -> (Cursor, Since<IngestorUid>) {
-        let mut cache = self.cache.write();
-        cache.index.since(cursor)
+        self.cache.write().index.changes.since(cursor)
     }
 
     /// Returns all Ingestors in order of UID. It copies them, so call it rarely.
     #[must_use]
     pub fn all(&self) -> Vec<(IngestorUid, Arc<Ingestor>)> {
-        self.read(|cache| {
-            let pairs = cache.index.all();
-            pairs
-                .map(|(uid, it)| (uid.clone(), Arc::clone(it)))
-                .collect()
-        })
+        let cache = self.cache.read();
+        let pairs = cache.index.by_uid.iter();
+        pairs
+            .map(|(uid, it)| (uid.clone(), Arc::clone(it)))
+            .collect()
     }
 
     /// Returns the Ingestors that belong to some buckets, bucket by bucket.
     #[must_use]
     pub fn of_buckets(&self, buckets: &BTreeSet<Bucket>) -> Vec<IngestorUid> {
-        self.read(|cache| cache.index.of_buckets(buckets).cloned().collect())
+        let index = &self.cache.read().index;
+        let uids = buckets.iter().filter_map(|it| index.by_bucket.get(it));
+        uids.flatten().cloned().collect()
     }
 
     /// Returns the number of Ingestors in each bucket that has any.
     #[must_use]
     pub fn by_bucket(&self) -> BTreeMap<Bucket, u32> {
-        self.read(|cache| {
-            let counts = cache.index.by_bucket();
-            counts
-                .map(|(bucket, count)| (bucket, u32::try_from(count).unwrap_or(u32::MAX)))
-                .collect()
-        })
+        let count = |uids: &BTreeSet<_>| u32::try_from(uids.len()).unwrap_or(u32::MAX);
+        let cache = self.cache.read();
+        let buckets = cache.index.by_bucket.iter();
+        buckets.map(|(id, uids)| (*id, count(uids))).collect()
     }
 
     /// Returns whether the first list of Ingestors was received completely.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        self.read(|cache| cache.is_complete)
+        self.cache.read().is_complete
     }
 
-    /// Returns a receiver that notices every event of the watch of Ingestors. [`Ingestors::since`] says what has
-    /// changed.
+    /// Returns a receiver that notices every event of the watch. [`Ingestors::since`] says what has changed.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.version.subscribe()
     }
-
-    fn read<T>(&self, look: impl FnOnce(&Cache) -> T) -> T {
-        look(&self.cache.read())
-    }
 }
 
 impl Cache {
+    /// Applies an event of the watch. Returns the Ingestors that were deleted.
     fn apply(&mut self, event: Event<DeserializeGuard<Ingestor>>) -> Vec<IngestorUid> {
         match event {
             Event::Init => {
                 self.listing = Some(BTreeMap::new());
-                self.listed_uids.clear();
                 Vec::new()
             }
             Event::InitApply(object) => {
@@ -147,9 +125,8 @@ impl Cache {
                     Err(invalid) => invalid.metadata.uid,
                 };
                 let uid = uid.map(|uid| IngestorUid(uid.into()));
-                uid.inspect(|uid| self.index.remove(uid))
-                    .into_iter()
-                    .collect()
+                let uid = uid.inspect(|uid| self.index.remove(uid));
+                uid.into_iter().collect()
             }
         }
     }
@@ -161,7 +138,6 @@ impl Cache {
                 let uid = IngestorUid(ingestor.metadata.uid.as_deref()?.into());
                 let ingestor = Arc::new(ingestor);
                 if let Some(listing) = &mut self.listing {
-                    self.listed_uids.insert(uid.clone());
                     listing.insert(uid, ingestor);
                     None
                 } else {
@@ -172,31 +148,27 @@ impl Cache {
                 let (namespace, name) = (invalid.metadata.namespace, invalid.metadata.name);
                 warn!(?namespace, ?name, error = %invalid.error, "ingestor can't be read; the last known version stays in force");
                 let uid = IngestorUid(invalid.metadata.uid?.into());
-                if let Some(listing) = &mut self.listing {
-                    if let Some(before) = self.index.get(&uid) {
-                        listing.insert(uid.clone(), Arc::clone(before));
-                    }
-                    self.listed_uids.insert(uid);
+                if let Some(listing) = &mut self.listing
+                    && let Some(before) = self.index.by_uid.get(&uid)
+                {
+                    listing.insert(uid, Arc::clone(before));
                 }
                 None
             }
         }
     }
 
+    /// Replaces the known Ingestors by those of the complete list. Returns the Ingestors that were deleted.
     fn finish_list(&mut self) -> Vec<IngestorUid> {
         self.is_complete = true;
         let Some(listing) = self.listing.take() else {
             return Vec::new();
         };
-        let listed = std::mem::take(&mut self.listed_uids);
-        let before = self.index.all().map(|(uid, _)| uid);
-        let missing = before.filter(|uid| !listing.contains_key(*uid));
-        let missing: Vec<_> = missing.cloned().collect();
-        for uid in &missing {
+        let mut deleted: Vec<_> = self.index.by_uid.keys().cloned().collect();
+        deleted.retain(|uid| !listing.contains_key(uid));
+        for uid in &deleted {
             self.index.remove(uid);
         }
-        let mut deleted = missing;
-        deleted.retain(|uid| !listed.contains(uid));
         for (uid, ingestor) in listing {
             deleted.extend(self.index.put(uid, ingestor));
         }
@@ -232,15 +204,13 @@ impl Namespaces {
 
     /// Clears the cache of namespaces after their watch has failed, since it may be out of date.
     pub fn forget(&self) {
-        let mut uids = self.uids.write();
-        uids.clear();
+        self.uids.write().clear();
     }
 
     /// Returns the UID of a namespace, if the watch has shown it.
     #[must_use]
     pub fn uid(&self, name: &str) -> Option<Arc<str>> {
-        let uids = self.uids.read();
-        uids.get(name).cloned()
+        self.uids.read().get(name).cloned()
     }
 
     /// Returns whether the watch has shown that the namespace has this UID.

@@ -40,16 +40,15 @@ pub(crate) fn position_of(meta: &ObjectMeta) -> Option<WatchPosition> {
     version.parse().ok().map(WatchPosition::After)
 }
 
-/// Turns the update of an Observation into a bookmark: an Observation counts when it is made, and not when it
-/// changes.
+/// Turns the update of an Observation into a bookmark: only its creation counts.
 pub(crate) fn ignore_updates(event: InformerEvent) -> InformerEvent {
     match event {
         InformerEvent::Change(WatchEvent::Put(object)) => {
             InformerEvent::Change(WatchEvent::Bookmark(object.version))
         }
-        other @ (InformerEvent::Answer(_)
+        InformerEvent::Answer(_)
         | InformerEvent::Change(_)
         | InformerEvent::End
-        | InformerEvent::Failed(_)) => other,
+        | InformerEvent::Failed(_) => event,
     }
 }

@@ -24,11 +24,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures::{
-    FutureExt as _, Stream, StreamExt as _,
-    future::{BoxFuture, ready},
-    stream,
-};
+use futures::{FutureExt as _, Stream, StreamExt as _, future::ready, stream};
 use kube::{
     Api,
     core::{DeserializeGuard, PartialObjectMeta},
@@ -59,31 +55,21 @@ fn remediator(context: &Context, namespace: String) -> Remediator {
     Remediator::new(context.client.clone(), namespace, core)
 }
 
-/// Identifies a loop by its job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum LoopKey {
     /// Carries out the `ZenAgentRemediation`s of this namespace.
     Namespace(String),
-    /// Creates remediations as one `RemediationRule` says. The values are the rule's namespace, UID (in the type of
-    /// Ingestors' UIDs) and generation, so that a changed rule gets a new task.
-    Rule(String, IngestorUid, i64),
+    /// Applies one `RemediationRule`. The values are its namespace, UID and generation: a changed rule gets a new loop.
+    Rule(String, String, i64),
 }
 
-struct Manager {
-    context: Arc<Context>,
-    /// The background tasks that the remediations and rules of the whole cluster need. This core runs those of
-    /// namespaces whose bucket it owns. If a task applies a `RemediationRule`, the rule is the value.
-    wanted: HashMap<LoopKey, Option<RemediationRule>>,
-    /// The tasks of this core, with the UID of the Namespace (in the type of Ingestors' UIDs). A Namespace that is
-    /// created again gets another one.
-    loops: Loops<LoopKey, IngestorUid>,
-}
+/// The loops that the whole cluster needs. The loop of a `RemediationRule` has the rule as its value.
+type WantedLoops = HashMap<LoopKey, Option<RemediationRule>>;
 
 type Meta = PartialObjectMeta<ZenAgentRemediation>;
 type Rule = DeserializeGuard<RemediationRule>;
 
-/// Carries out remediations and applies `RemediationRule`s, each in a background task, for the namespaces whose
-/// buckets this core owns. Ends when this core stops.
+/// Carries out remediations and applies rules in the namespaces whose buckets this core owns, until the core stops.
 pub async fn manage(context: Arc<Context>) {
     context.load_core_account().await;
     let (remediations, writer) = reflector::store();
@@ -100,21 +86,18 @@ pub async fn manage(context: Arc<Context>) {
     let rule_updates = rule_updates.map(|event| event.map(|_| WatchUpdate::Rules));
     let rule_updates = retry_on_error(rule_updates, &context);
     let mut watching = pin!(stream::select(watching, rule_updates));
-    let mut manager = Manager {
-        loops: Loops::new("engine: remediations", context.tasks.clone(), &context.stop),
-        context: Arc::clone(&context),
-        wanted: HashMap::new(),
-    };
+    let mut loops = Loops::new("engine: remediations", context.tasks.clone(), &context.stop);
+    let mut wanted = WantedLoops::new();
     while let ControlFlow::Continue(event) = context.next_resync(watching.next()).await {
         if event.is_some() {
-            manager.wanted = wanted_loops(&remediations.state(), &rules.state());
+            wanted = wanted_loops(&remediations.state(), &rules.state());
         }
-        manager.reconcile();
+        reconcile(&context, &wanted, &mut loops);
         match event {
             Some(WatchUpdate::Remediations(Some(namespace))) => {
-                manager.loops.wake(&LoopKey::Namespace(namespace));
+                loops.wake(&LoopKey::Namespace(namespace));
             }
-            Some(WatchUpdate::Remediations(None)) => manager.loops.wake_all(),
+            Some(WatchUpdate::Remediations(None)) => loops.wake_all(),
             Some(WatchUpdate::Rules) | None => {}
         }
     }
@@ -150,11 +133,7 @@ fn changed_namespace(event: &Event<Meta>) -> WatchUpdate {
     })
 }
 
-/// Returns the background tasks that are needed for these remediations and rules.
-fn wanted_loops(
-    remediations: &[Arc<Meta>],
-    rules: &[Arc<Rule>],
-) -> HashMap<LoopKey, Option<RemediationRule>> {
+fn wanted_loops(remediations: &[Arc<Meta>], rules: &[Arc<Rule>]) -> WantedLoops {
     let namespaces = remediations.iter().filter_map(|remediation| {
         let namespace = remediation.metadata.namespace.clone()?;
         Some((LoopKey::Namespace(namespace), None))
@@ -162,8 +141,7 @@ fn wanted_loops(
     let rules = rules.iter().filter_map(|rule| {
         let rule = rule.0.as_ref().ok()?;
         let meta = &rule.metadata;
-        let uid = IngestorUid(meta.uid.as_deref()?.into());
-        let key = LoopKey::Rule(meta.namespace.clone()?, uid, meta.generation?);
+        let key = LoopKey::Rule(meta.namespace.clone()?, meta.uid.clone()?, meta.generation?);
         Some((key, Some(rule.clone())))
     });
     namespaces.chain(rules).collect()
@@ -182,35 +160,32 @@ fn log_watch_error(error: &watcher::Error, trouble: &mut Trouble, now: Instant) 
     DISABLED_RETRY
 }
 
-impl Manager {
-    /// Starts the remediation loops of namespaces whose buckets this core owns, and stops the others.
-    fn reconcile(&mut self) {
-        let context = &self.context;
-        let owned = context.ownership.owned();
-        let owned_loops = self.wanted.keys().filter_map(|key| {
-            let (LoopKey::Namespace(namespace) | LoopKey::Rule(namespace, ..)) = key;
-            let uid = IngestorUid(context.namespaces.uid(namespace)?);
-            let is_owned = owned.contains(&Bucket::of(&uid));
-            is_owned.then_some((key.clone(), uid))
-        });
-        let now = context.clock.instant();
-        for (key, uid) in self.loops.reconcile(owned_loops.collect(), now) {
-            self.start(key, uid, now);
-        }
-    }
-
-    fn start(&mut self, key: LoopKey, uid: IngestorUid, now: Instant) {
-        let (context, namespace_uid) = (Arc::clone(&self.context), uid.clone());
-        let rule = self.wanted.get(&key).cloned().flatten();
+/// Starts the wanted loops of namespaces whose buckets this core owns, and stops the others. The version of a loop is
+/// the UID of its Namespace, so that one that is created again gets new loops.
+fn reconcile(
+    context: &Arc<Context>,
+    wanted: &WantedLoops,
+    loops: &mut Loops<LoopKey, IngestorUid>,
+) {
+    let owned_buckets = context.ownership.owned();
+    let owned_loops = wanted.keys().filter_map(|key| {
+        let (LoopKey::Namespace(namespace) | LoopKey::Rule(namespace, ..)) = key;
+        let uid = IngestorUid(context.namespaces.uid(namespace)?);
+        let is_owned = owned_buckets.contains(&Bucket::of(&uid));
+        is_owned.then_some((key.clone(), uid))
+    });
+    let now = context.clock.instant();
+    for (key, uid) in loops.reconcile(owned_loops.collect(), now) {
+        let (context, rule) = (Arc::clone(context), wanted.get(&key).cloned().flatten());
         let (LoopKey::Namespace(namespace) | LoopKey::Rule(namespace, ..)) = key.clone();
-        self.loops.start(key, uid, now, |stop, wake| async move {
-            let working: BoxFuture<'static, ()> = match rule {
-                Some(rule) => rules::run(context, namespace_uid, rule).boxed(),
-                None => NamespaceRemediations::new(context, namespace, namespace_uid)
+        loops.start(key, uid.clone(), now, |stop, wake| async move {
+            let work = match rule {
+                Some(rule) => rules::run(context, uid, rule).boxed(),
+                None => NamespaceRemediations::new(context, namespace, uid)
                     .run(wake)
                     .boxed(),
             };
-            stop.run_until_cancelled(working).await;
+            stop.run_until_cancelled(work).await;
         });
     }
 }

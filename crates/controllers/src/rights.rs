@@ -1,5 +1,4 @@
-//! Creates YAML that grants the RBAC rights of a source or a remediation. A user who reads the condition can apply
-//! it.
+//! Creates YAML that grants the RBAC rights of a source or a remediation, for the user who reads its condition.
 
 use crate::sources::ACCOUNT;
 use api::ingestor::{Inside, Watched};
@@ -7,9 +6,8 @@ use ops::kube::accounts::CoreAccount;
 
 /// Returns the resource name with its group, such as `deployments.apps`, of the kind that a source follows.
 pub fn resource(source: Inside<'_>) -> String {
-    let Watched {
-        group, resource, ..
-    } = source.watched();
+    let watched = source.watched();
+    let (group, resource) = (watched.group, watched.resource);
     let dot = if group.is_empty() { "" } else { "." };
     format!("{resource}{dot}{group}")
 }
@@ -23,21 +21,20 @@ pub fn scope_words(source: Inside<'_>, namespace: &str) -> String {
     }
 }
 
+/// Returns one rule of a role as a line of YAML.
+pub(crate) fn rule_yaml(group: &str, resource: &str, verbs: &str) -> String {
+    let group = if group.is_empty() { "\"\"" } else { group };
+    format!("  - {{ apiGroups: [{group}], resources: [{resource}], verbs: [{verbs}] }}\n")
+}
+
 /// Returns the RBAC rules that the source needs to read its objects or logs, as YAML.
 fn source_rules(watched: &Watched<'_>) -> String {
-    let group = if watched.group.is_empty() {
-        "\"\""
-    } else {
-        watched.group
-    };
-    let resource = watched.resource;
-    let rule = |resource: &str, verbs: &str| {
-        format!("  - {{ apiGroups: [{group}], resources: [{resource}], verbs: [{verbs}] }}\n")
-    };
-    let subresource = watched.subresource;
-    let subresource =
-        subresource.map(|subresource| rule(&format!("{resource}/{subresource}"), "get"));
-    rule(resource, "list, watch") + &subresource.unwrap_or_default()
+    let (group, resource) = (watched.group, watched.resource);
+    let mut rules = rule_yaml(group, resource, "list, watch");
+    if let Some(subresource) = watched.subresource {
+        rules += &rule_yaml(group, &format!("{resource}/{subresource}"), "get");
+    }
+    rules
 }
 
 /// Returns the name of a namespace for YAML, in quotes if YAML would read it as a number or a boolean.
@@ -63,24 +60,22 @@ pub fn source_yaml(
 ) -> String {
     let (kind, scope) = (resource(source), scope_words(source, namespace));
     let watched = source.watched();
-    let subresource = watched.subresource;
-    let denied = subresource.filter(|_| verb == "get");
-    let denied = denied.map_or_else(
-        || kind.clone(),
-        |subresource| format!("{kind}/{subresource}"),
-    );
-    let name = subresource.map_or_else(String::new, |subresource| format!("-{subresource}"));
+    let denied = match watched.subresource {
+        Some(subresource) if verb == "get" => format!("{kind}/{subresource}"),
+        _ => kind.clone(),
+    };
+    let suffix = watched.subresource.map(|it| format!("-{it}"));
     let role_namespace = (!watched.all_namespaces).then_some(namespace);
     grant_yaml(
         &format!("{verb} {denied} {scope}"),
         (namespace, ACCOUNT, core),
-        &format!("{ACCOUNT}-{kind}{name}"),
+        &format!("{ACCOUNT}-{kind}{}", suffix.unwrap_or_default()),
         role_namespace,
         &source_rules(&watched),
     )
 }
 
-/// Returns the YAML of a role with these rules and of its binding to a service account, `role_namespace` a namespace or
+/// Returns the YAML of a role with these rules and of its binding to a service account, in `role_namespace` or
 /// everywhere. Outside of its own namespace (`home`), the account is one in the core's namespace, which the core has
 /// to be allowed to impersonate. `denied` says what is missing, such as `list pods in namespace a`.
 pub(crate) fn grant_yaml(
@@ -91,43 +86,30 @@ pub(crate) fn grant_yaml(
     rules: &str,
 ) -> String {
     // Accounts of several namespaces may have the same rights at one place.
-    let binding_name = if role_namespace == Some(home) {
-        name.to_owned()
+    let is_at_home = role_namespace == Some(home);
+    let prefix = if is_at_home {
+        String::new()
     } else {
-        format!("{home}-{name}")
+        format!("{home}-")
     };
-    let Some(core) = core.filter(|_| role_namespace != Some(home)) else {
-        let granted = role_and_binding(
-            role_namespace,
-            (name, &binding_name),
-            rules,
-            (home, account),
-        );
+    let names = (name, &*format!("{prefix}{name}"));
+    let Some(core) = core.filter(|_| !is_at_home) else {
+        let granted = role_and_binding(role_namespace, names, rules, (home, account));
         return format!("# {home}/{account} may not {denied}. This grants it:\n{granted}");
     };
-    let account = CoreAccount::elsewhere(account, home);
-    let core_namespace = &core.namespace;
-    let granted = role_and_binding(
-        role_namespace,
-        (name, &binding_name),
-        rules,
-        (core_namespace, &account),
-    );
-    let impersonation = format!(
+    let (account, namespace) = (&*CoreAccount::elsewhere(account, home), &*core.namespace);
+    let granted = role_and_binding(role_namespace, names, rules, (namespace, account));
+    let rule = format!(
         "  - {{ apiGroups: [\"\"], resources: [serviceaccounts], resourceNames: [{account}], verbs: [impersonate] }}\n"
     );
-    let impersonation = role_and_binding(
-        Some(core_namespace),
-        (&account, &account),
-        &impersonation,
-        (core_namespace, &core.name),
-    );
+    let subject = (namespace, &*core.name);
+    let impersonation = role_and_binding(Some(namespace), (account, account), &rule, subject);
     format!(
-        "# {core_namespace}/{account} may not {denied}. This grants it:\n{granted}---\n{impersonation}"
+        "# {namespace}/{account} may not {denied}. This grants it:\n{granted}---\n{impersonation}"
     )
 }
 
-/// Returns the YAML of a role and of its binding to a service account. `names` are those of the two.
+/// Returns the YAML of a role and of its binding to a service account.
 fn role_and_binding(
     role_namespace: Option<&str>,
     (name, binding_name): (&str, &str),
@@ -162,29 +144,20 @@ mod tests {
     use super::*;
     use api::ingestor::{Informer, Logs};
 
-    fn documents(informer: Value) -> Vec<Value> {
+    fn list_yaml(informer: Value, namespace: &str, core: Option<&CoreAccount>) -> String {
         let informer: Informer = serde_json::from_value(informer).unwrap();
-        parsed(&source_yaml(
-            Inside::Objects(&informer),
-            "team",
-            "list",
-            None,
-        ))
+        source_yaml(Inside::Objects(&informer), namespace, "list", core)
     }
 
-    fn parsed(yaml: &str) -> Vec<Value> {
-        let documents = yaml.split("---\n");
-        documents
-            .map(|text| serde_saphyr::from_str(text).unwrap())
-            .collect()
+    fn parsed<const N: usize>(yaml: &str) -> [Value; N] {
+        let documents: Vec<Value> = serde_saphyr::from_multiple(yaml).unwrap();
+        documents.try_into().unwrap()
     }
 
     #[test]
     fn yaml_grants_least_rights() {
         let core = json!({ "version": "v1", "resource": "events" });
-        let [role, binding] = &documents(core)[..] else {
-            panic!()
-        };
+        let [role, binding] = parsed(&list_yaml(core, "team", None));
         assert_eq!(role["kind"], "Role");
         assert_eq!(role["metadata"]["namespace"], "team");
         let rule =
@@ -198,14 +171,10 @@ mod tests {
             "group": "aquasecurity.github.io", "version": "v1alpha1",
             "resource": "vulnerabilityreports", "allNamespaces": true,
         });
-        let [role, binding] = &documents(everywhere)[..] else {
-            panic!()
-        };
+        let [role, binding] = parsed(&list_yaml(everywhere, "team", None));
         let name = "zen-source-vulnerabilityreports.aquasecurity.github.io";
-        assert_eq!(
-            (&role["kind"], &role["metadata"]),
-            (&json!("ClusterRole"), &json!({ "name": name }))
-        );
+        assert_eq!(role["kind"], "ClusterRole");
+        assert_eq!(role["metadata"], json!({ "name": name }));
         assert_eq!(binding["kind"], "ClusterRoleBinding");
         assert_eq!(binding["metadata"]["name"], format!("team-{name}"));
         let subject =
@@ -220,12 +189,9 @@ mod tests {
             name: "zen-fabric-core".to_owned(),
         };
         let everywhere = json!({ "version": "v1", "resource": "pods", "allNamespaces": true });
-        let informer: Informer = serde_json::from_value(everywhere).unwrap();
-        let yaml = source_yaml(Inside::Objects(&informer), "team", "list", Some(&core));
+        let yaml = list_yaml(everywhere, "team", Some(&core));
         assert!(yaml.starts_with("# zen-system/zen-source.team may not list pods in all"));
-        let [_, reads, impersonation, binding] = &parsed(&yaml)[..] else {
-            panic!("{yaml}")
-        };
+        let [_, reads, impersonation, binding] = &parsed(&yaml);
         let subject = |name: &str| json!([{ "kind": "ServiceAccount", "name": name, "namespace": "zen-system" }]);
         assert_eq!(reads["subjects"], subject("zen-source.team"));
         let rule = &impersonation["rules"][0];
@@ -240,17 +206,11 @@ mod tests {
     #[test]
     fn ambiguous_namespace_is_quoted() {
         let informer = json!({ "version": "v1", "resource": "events" });
-        let informer: Informer = serde_json::from_value(informer).unwrap();
         for namespace in ["007", "1e3", "on", "true"] {
-            let all = parsed(&source_yaml(
-                Inside::Objects(&informer),
-                namespace,
-                "list",
-                None,
-            ));
-            assert_eq!(all[0]["metadata"]["namespace"], namespace);
-            assert_eq!(all[1]["metadata"]["namespace"], namespace);
-            assert_eq!(all[1]["subjects"][0]["namespace"], namespace);
+            let [role, binding] = parsed(&list_yaml(informer.clone(), namespace, None));
+            assert_eq!(role["metadata"]["namespace"], namespace);
+            assert_eq!(binding["metadata"]["namespace"], namespace);
+            assert_eq!(binding["subjects"][0]["namespace"], namespace);
         }
     }
 
@@ -262,7 +222,7 @@ mod tests {
         };
         let yaml = source_yaml(Inside::Lines(&logs), "team", "get", None);
         assert!(yaml.starts_with("# team/zen-source may not get pods/log in namespace team."));
-        let role = &parsed(&yaml)[0];
+        let [role, _] = parsed(&yaml);
         // It must not replace the role of a source that follows Pods.
         assert_eq!(role["metadata"]["name"], "zen-source-pods-log");
         let rule = |resource, verbs: &[&str]| json!({ "apiGroups": [""], "resources": [resource], "verbs": verbs });

@@ -95,8 +95,7 @@ impl Sources {
         std::mem::take(&mut self.states.lock().changed)
     }
 
-    /// Stores how far an Ingestor's objects or logs were read, and any trouble with that. Does nothing once `stop`
-    /// is cancelled, as nobody would remove the entry again.
+    /// Stores the state of a source. Does nothing once `stop` is cancelled, as nobody would remove the entry again.
     fn publish(
         &self,
         uid: &IngestorUid,
@@ -113,7 +112,7 @@ impl Sources {
         states.changed.insert(uid.clone());
     }
 
-    /// Removes the state of an Ingestor's source, since this core has stopped following its objects or logs.
+    /// Removes the state of a source that this core has stopped.
     fn remove(&self, uid: &IngestorUid) {
         let mut states = self.states.lock();
         self.by_ingestor.set(uid, None);
@@ -125,8 +124,7 @@ impl Sources {
 struct Manager {
     context: Arc<Context>,
     sources: Arc<Sources>,
-    /// The sources that this core runs, with the digest of their fields in the Ingestor's spec: a source starts anew
-    /// when it changes.
+    /// The version of a loop is the digest of the source's fields: a source starts anew when they change.
     loops: Loops<IngestorUid, String>,
     owned: BTreeSet<Bucket>,
     cursor: Cursor,
@@ -165,10 +163,8 @@ impl Manager {
                 all.chain(self.loops.keys().cloned()).collect()
             }
         };
-        for uid in changed {
-            self.reconcile_source(&uid);
-        }
-        for uid in self.context.ingestors.of_buckets(&moved_buckets) {
+        let moved = self.context.ingestors.of_buckets(&moved_buckets);
+        for uid in changed.into_iter().chain(moved) {
             self.reconcile_source(&uid);
         }
         for uid in self.loops.take_ended(self.context.clock.instant()) {

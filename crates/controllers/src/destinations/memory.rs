@@ -43,9 +43,8 @@ mod tests {
     #[test]
     fn full_queues_leave_room_for_others() {
         let total = Arc::default();
-        let mut shares: Vec<_> = (0..20)
-            .map(|_| QueueShare::new(Arc::clone(&total)))
-            .collect();
+        let share = |_| QueueShare::new(Arc::clone(&total));
+        let mut shares: Vec<_> = (0..20).map(share).collect();
         for _ in 0..1_000 {
             for share in &mut shares {
                 let bytes = share.bytes;

@@ -40,8 +40,7 @@ impl Metrics {
         })
     }
 
-    /// Sets in the metrics since when a Destination is late with sending Observations; `None`: it isn't late any
-    /// more.
+    /// Sets since when a Destination is behind; `None`: it isn't any more.
     pub(crate) fn set_behind(&self, name: &Name, since: Option<Millis>) {
         let mut labelled = self.labelled.lock();
         let [namespace, destination] = name;

@@ -4,8 +4,7 @@ use std::time::{Duration, Instant};
 
 use ::delivery::Batching;
 use ::feed::{FeedState, Now, Trouble};
-use futures::FutureExt as _;
-use kube::Client;
+use futures::{FutureExt as _, future::BoxFuture};
 use tracing::warn;
 
 use super::{
@@ -13,12 +12,14 @@ use super::{
     status::write_delay,
 };
 use crate::conditions::ConditionState;
-use api::{Destination, DestinationStatus, Owner};
+use api::{Destination, DestinationStatus};
 use ops::kube::failure::Failure;
 use resources::status::{Target, replace_or_get};
 
-/// Time limit for writing a Destination's status a last time when this core stops sending for the Destination.
+/// Time limit for the last write of the status, when this core stops sending for the Destination.
 const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(super) type StatusWrite = BoxFuture<'static, Result<Destination, Failure>>;
 
 impl DestinationLoop {
     /// Starts to write the Destination's status if that is due. Returns when to check again.
@@ -33,11 +34,10 @@ impl DestinationLoop {
         if let FeedState::Stands(trouble) = self.informer.feed.standing() {
             state.behind_since.get_or_insert(now.wall);
             state.ready =
-                ConditionState::new(false, "SourceUnavailable", source_trouble_message(&trouble));
+                ConditionState::not_ok("SourceUnavailable", source_trouble_message(&trouble));
         }
-        self.common
-            .metrics
-            .set_behind(&self.name, state.behind_since);
+        let metrics = &self.common.metrics;
+        metrics.set_behind(&self.name, state.behind_since);
         let status = state.status(&self.stored, now.wall);
         let is_chat = matches!(Batching::for_spec(&self.stored.spec), Batching::Digest(_));
         self.next_status_check = now.instant + POLL_EVERY;
@@ -46,16 +46,10 @@ impl DestinationLoop {
         if write_at > now.instant {
             return Some(write_at);
         }
-        let Some(owner) = self.context.status_owner(&self.uid) else {
+        let Some(writing) = self.begin_write(status) else {
             return Some(self.next_status_check);
         };
-        let writing = write_status(
-            self.context.client.clone(),
-            self.stored.clone(),
-            owner,
-            status,
-        );
-        self.writing = Some(writing.boxed());
+        self.writing = Some(writing);
         None
     }
 
@@ -71,36 +65,29 @@ impl DestinationLoop {
         }
     }
 
-    /// Writes into the Destination's status how far its Observations have been sent. The core that owns the bucket
-    /// next continues from there.
+    /// Writes a last time how far Observations have been sent. The bucket's next owner continues from there.
     pub(super) async fn write_final_status(self) {
         self.common.metrics.set_behind(&self.name, None);
         let status = self.state.status(&self.stored, self.context.now().wall);
-        if let Some(owner) = self.context.status_owner(&self.uid)
-            && write_delay(self.stored.status.as_ref(), &status, false).is_some()
+        if write_delay(self.stored.status.as_ref(), &status, false).is_some()
+            && let Some(writing) = self.begin_write(status)
         {
-            let writing = write_status(
-                self.context.client.clone(),
-                self.stored.clone(),
-                owner,
-                status,
-            );
             // If it fails, some Observations come again.
             drop(tokio::time::timeout(FINAL_WRITE_TIMEOUT, writing).await);
         }
     }
-}
 
-/// Writes a Destination's status. If the object has changed meanwhile, returns its current version instead.
-async fn write_status(
-    client: Client,
-    stored: Destination,
-    owner: Owner,
-    status: DestinationStatus,
-) -> Result<Destination, Failure> {
-    let target = Target::of(&stored.metadata);
-    let statuses = (stored.status.as_ref(), &status);
-    replace_or_get(&client, &target, &owner, statuses).await
+    /// Returns a future that writes the status, or reads the Destination if it has changed meanwhile. `None`: this core
+    /// may not write now.
+    fn begin_write(&self, status: DestinationStatus) -> Option<StatusWrite> {
+        let owner = self.context.status_owner(&self.uid)?;
+        let (client, before) = (self.context.client.clone(), self.stored.status.clone());
+        let target = Target::of(&self.stored.metadata);
+        let writing = async move {
+            replace_or_get(&client, &target, &owner, (before.as_ref(), &status)).await
+        };
+        Some(writing.boxed())
+    }
 }
 
 /// Returns the message for the Destination's status when the API server delivers no Observations.
@@ -114,14 +101,12 @@ fn source_trouble_message(trouble: &Trouble) -> String {
         Trouble::Lost(why) | Trouble::Refused(why) => {
             format!("the API server returns no Observations: {why}")
         }
-        other @ (Trouble::NoKind
+        Trouble::NoKind
         | Trouble::Unwatchable
         | Trouble::NoNamespace
         | Trouble::Full(_)
         | Trouble::NoGateway(_)
         | Trouble::NoMapping(_)
-        | Trouble::OldGateway(_)) => {
-            format!("the API server returns no Observations: {other:?}")
-        }
+        | Trouble::OldGateway(_) => format!("the API server returns no Observations: {trouble:?}"),
     }
 }

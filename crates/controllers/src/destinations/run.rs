@@ -1,5 +1,4 @@
-//! Runs the loop of one Destination: it follows Observations, has a gateway send them, and remembers up to which
-//! one all are sent.
+//! Runs the loop of one Destination: it follows Observations, has a gateway send them, and remembers how far it is.
 
 use std::{
     sync::Arc,
@@ -10,9 +9,10 @@ use ::delivery::{
     Batching, Choice, Item, Outbox, Rejection, Rules,
     answer::{Verdict, postponed, verdict, wait},
 };
-use ::feed::{Scope, Trouble, WatchPosition};
+use ::feed::{Progress, Scope, Trouble, WatchPosition};
 use bytes::Bytes;
 use futures::{FutureExt as _, future::BoxFuture};
+use kube::ResourceExt as _;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
@@ -20,6 +20,7 @@ use super::{
     Common,
     memory::QueueShare,
     metrics::Name,
+    report::StatusWrite,
     status::{SendingState, SentUpTo},
 };
 use crate::{
@@ -27,7 +28,7 @@ use crate::{
     sources::ACCOUNT,
 };
 use api::{
-    Destination, DestinationSpec,
+    Destination,
     destination::{ANSWER, Refusals},
     observation::Severity,
 };
@@ -35,12 +36,12 @@ use base::{
     Bucket, IngestorUid, LogId, Millis,
     wait::{optional, sleep_until},
 };
-use informer::{Informer, InformerEvent, SharedWatches};
+use informer::{Informer, InformerEvent};
 use journal::{
     batch::NotTaken,
     outgoing::{Answer, NotSent, Sending},
 };
-use ops::kube::{accounts, call, failure::Failure};
+use ops::kube::{accounts, call};
 use resources::objects::{self, Objects};
 
 /// Longest time between an Observation's creation timestamp and its appearance in a list of the API server.
@@ -56,6 +57,7 @@ pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Number of successive failures from which a Destination's status reports them. Fewer mostly end by themselves.
 const REPORT_FAILURES_FROM: u32 = 3;
 
+/// The gateway's journal, the number of Observations in the message, and the answer.
 type SendResult = (LogId, u64, Result<Answer, NotSent>);
 
 pub(super) struct DestinationLoop {
@@ -72,15 +74,15 @@ pub(super) struct DestinationLoop {
     outbox: Outbox<SentUpTo>,
     queue_share: QueueShare,
     gateway_choice: GatewayChoice,
-    /// Creation time of the newest Observation up to which all were read. While a list of Observations is read, the
-    /// next field has the time from before that list.
+    /// Creation time of the newest Observation up to which all were read.
     newest_read: Millis,
+    /// Value of `newest_read` before the list that is being read.
     newest_before_list: Option<Millis>,
-    /// When to ask a gateway again whether it can send to the Destination, and how often in a row it couldn't.
-    check: (Option<Instant>, u32),
+    /// When to ask a gateway again whether it can send to the Destination.
+    probe_at: Option<Instant>,
+    probe_failures: u32,
     sending: Option<BoxFuture<'static, SendResult>>,
-    pub(super) writing: Option<BoxFuture<'static, Result<Destination, Failure>>>,
-    /// When the Destination's status was last written. It is next checked for changes at the time `not_before`.
+    pub(super) writing: Option<StatusWrite>,
     pub(super) written_at: Instant,
     pub(super) next_status_check: Instant,
 }
@@ -93,9 +95,7 @@ pub(super) async fn run(
     cached: Destination,
     stop: CancellationToken,
 ) {
-    let meta = &cached.metadata;
-    let text = |text: &Option<String>| text.clone().unwrap_or_default();
-    let name = [text(&meta.namespace), text(&meta.name)];
+    let name = [cached.namespace().unwrap_or_default(), cached.name_any()];
     // The watch may not show yet what the core before this one has written.
     let stored = loop {
         match call::get::<Destination>(&context.client, Some(&name[0]), &name[1]).await {
@@ -111,43 +111,32 @@ pub(super) async fn run(
 
 /// Creates an informer for the Observations after the position in the Destination's status. Where possible, the API
 /// server leaves out the Observations of too low a severity.
-fn new_informer(
-    context: &Context,
-    watches: SharedWatches,
-    namespace: &str,
-    state: &SendingState,
-    spec: &DestinationSpec,
-) -> Informer {
+fn new_informer(context: &Context, destination: &Destination, progress: Progress) -> Informer {
+    let spec = &destination.spec;
+    let namespace = destination.namespace().unwrap_or_default();
     let severities = [
         (Severity::High, "high"),
         (Severity::Medium, "medium"),
         (Severity::Low, "low"),
         (Severity::Info, "info"),
     ];
+    // An Observation of any severity may resolve an incident.
     let pager = spec.pager_duty.as_ref();
-    let takes_all = pager.is_some_and(|pager| pager.resolve_if.is_some());
-    let severities = severities
+    let needs_all = pager.is_some_and(|pager| pager.resolve_if.is_some());
+    let exclusions: Vec<String> = severities
         .iter()
-        .filter(|(severity, _)| !takes_all && *severity > spec.min_severity);
-    let fields: Vec<String> = severities
+        .filter(|(severity, _)| !needs_all && *severity > spec.min_severity)
         .map(|(_, label)| format!("spec.severity!={label}"))
         .collect();
-    let namespace_only = (!spec.all_namespaces).then(|| namespace.to_owned());
-    let selector = observations::selector(namespace_only, fields.join(","));
-    let (objects, scope) = if spec.all_namespaces {
-        let users = accounts::users(context.core_account(), ACCOUNT, namespace);
-        (
-            Objects::new(context.client.clone(), selector, users),
-            Scope::Everywhere,
-        )
+    let (client, fields) = (context.client.clone(), exclusions.join(","));
+    if spec.all_namespaces {
+        let users = accounts::users(context.core_account(), ACCOUNT, &namespace);
+        let objects = Objects::new(client, observations::selector(None, fields), users);
+        Informer::new(observations::feed(Scope::Everywhere, progress), objects)
     } else {
-        (
-            Objects::own(context.client.clone(), selector),
-            Scope::Namespace,
-        )
-    };
-    let feed = observations::feed(scope, state.sent_up_to.progress.clone());
-    Informer::new(feed, objects).sharing(watches)
+        let objects = Objects::own(client, observations::selector(Some(namespace), fields));
+        Informer::new(observations::feed(Scope::Namespace, progress), objects)
+    }
 }
 
 impl DestinationLoop {
@@ -162,35 +151,28 @@ impl DestinationLoop {
         let rules = match Rules::new(&stored.spec) {
             Ok(rules) if stored.spec.enabled => Some(rules),
             Ok(_) => {
-                state.ready = ConditionState::new(false, "Disabled", "spec.enabled is false");
+                state.ready = ConditionState::not_ok("Disabled", "spec.enabled is false");
                 None
             }
             Err((field, error)) => {
                 let why = format!("spec.{field}: {error}");
-                state.accepted = ConditionState::new(false, "InvalidExpression", why);
-                state.ready = ConditionState::new(
-                    false,
-                    "InvalidExpression",
-                    "nothing is sent until the spec is valid",
-                );
+                state.accepted = ConditionState::not_ok("InvalidExpression", why);
+                let why = "nothing is sent until the spec is valid";
+                state.ready = ConditionState::not_ok("InvalidExpression", why);
                 None
             }
         };
         let now = context.clock.instant();
+        let informer = new_informer(&context, &stored, state.sent_up_to.progress.clone());
         Self {
-            informer: new_informer(
-                &context,
-                common.watches.clone(),
-                &name[0],
-                &state,
-                &stored.spec,
-            ),
+            informer: informer.sharing(common.watches.clone()),
             outbox: Outbox::new(Batching::for_spec(&stored.spec)),
             queue_share: QueueShare::new(Arc::clone(&common.queued_bytes)),
             gateway_choice: GatewayChoice::new(uid.clone(), state.log),
             newest_read: state.sent_up_to.newest,
             newest_before_list: None,
-            check: (Some(now), 0),
+            probe_at: Some(now),
+            probe_failures: 0,
             sending: None,
             writing: None,
             written_at: now,
@@ -212,11 +194,7 @@ impl DestinationLoop {
             let is_enabled = self.rules.is_some();
             let free_bytes = self.queue_share.update(self.outbox.bytes());
             let has_room = is_enabled && self.outbox.has_room(free_bytes);
-            let send_at = if is_enabled {
-                self.send_if_due(now.instant)
-            } else {
-                None
-            };
+            let send_at = is_enabled.then(|| self.send_if_due(now.instant)).flatten();
             if has_room {
                 self.informer.ask(now.instant);
             }
@@ -238,8 +216,7 @@ impl DestinationLoop {
         }
     }
 
-    // === from the API server ===
-
+    /// Queues the Observations that an event of the informer brings, and marks the position after them.
     fn on_informer_event(&mut self, event: InformerEvent) {
         let now = self.context.now();
         let is_list = matches!(event, InformerEvent::Answer(objects::Answer::Listed(..)));
@@ -255,8 +232,7 @@ impl DestinationLoop {
         if let Some(objects) = self.informer.feed.take_batch() {
             for object in objects {
                 // A late page may be newer than its list. What else is as new comes only after the list.
-                let is_ahead =
-                    list_version.is_some_and(|list_version| object.version > list_version);
+                let is_ahead = list_version.is_some_and(|version| object.version > version);
                 self.enqueue(object.body, is_list, is_ahead);
             }
             self.informer.feed.on_appended(now, 0);
@@ -295,7 +271,7 @@ impl DestinationLoop {
         let (choice, mistake) = rules.choose(&item);
         if let Some(mistake) = mistake {
             let why = format!("the spec is in force, but {mistake}");
-            self.state.accepted = ConditionState::new(true, "ExpressionErrors", why);
+            self.state.accepted = ConditionState::ok("ExpressionErrors", why);
         }
         match choice {
             Choice::Send => self.outbox.put(item),
@@ -313,11 +289,9 @@ impl DestinationLoop {
         }
     }
 
-    // === to the receiver ===
-
     /// Asks a gateway to send the next message to the Destination, if one is due. Returns when to try again.
     fn send_if_due(&mut self, now: Instant) -> Option<Instant> {
-        let probe_at = self.check.0.filter(|_| !self.outbox.has_pending());
+        let probe_at = self.probe_at.filter(|_| !self.outbox.has_pending());
         let is_due = self.outbox.is_due(now) || probe_at.is_some_and(|at| at <= now);
         if self.sending.is_some() || !is_due {
             return probe_at.filter(|at| *at > now);
@@ -360,16 +334,16 @@ impl DestinationLoop {
         let message = match trouble {
             Trouble::OldGateway(_) => NotSent::Unsupported.to_string(),
             Trouble::NoGateway(why) => why,
-            other @ (Trouble::Forbidden(_)
+            Trouble::Forbidden(_)
             | Trouble::NoKind
             | Trouble::Unwatchable
             | Trouble::NoNamespace
             | Trouble::Refused(_)
             | Trouble::Lost(_)
             | Trouble::Full(_)
-            | Trouble::NoMapping(_)) => format!("{other:?}"),
+            | Trouble::NoMapping(_) => format!("{trouble:?}"),
         };
-        self.set_ready(ConditionState::new(false, "GatewayUnavailable", message));
+        self.set_ready(ConditionState::not_ok("GatewayUnavailable", message));
         self.mark_behind();
     }
 
@@ -378,6 +352,7 @@ impl DestinationLoop {
         self.state.behind_since.get_or_insert(now);
     }
 
+    /// Processes a gateway's answer to a message or a probe: updates the queue, the counts and the condition `Ready`.
     fn on_answer(&mut self, (log, count, result): SendResult) {
         let now = self.context.now().instant;
         let is_probe = count == 0;
@@ -389,44 +364,41 @@ impl DestinationLoop {
                 self.state.host = Some(answer.host);
                 (verdict, retry_after, condition)
             }
-            Err(NotSent::Held { reason, message }) => (
-                Verdict::Failed,
-                None,
-                ConditionState::new(false, &reason, message),
-            ),
+            Err(NotSent::Held { reason, message }) => {
+                let condition = ConditionState::not_ok(&reason, message);
+                (Verdict::Failed, None, condition)
+            }
             Err(error) => {
                 let rejection = match &error {
                     NotSent::Unsupported => NotTaken::Unsupported,
                     NotSent::Closing => NotTaken::Closing,
-                    other @ (NotSent::Held { .. }
-                    | NotSent::Fenced(_)
-                    | NotSent::Unreachable(_)) => NotTaken::Unreachable(other.to_string()),
+                    NotSent::Held { .. } | NotSent::Fenced(_) | NotSent::Unreachable(_) => {
+                        NotTaken::Unreachable(error.to_string())
+                    }
                 };
                 // What it says is about sources.
-                drop(
-                    self.gateway_choice
-                        .on_rejection(&self.context, log, &rejection),
-                );
-                let condition = ConditionState::new(false, "GatewayUnavailable", error.to_string());
+                let choice = &mut self.gateway_choice;
+                drop(choice.on_rejection(&self.context, log, &rejection));
+                let condition = ConditionState::not_ok("GatewayUnavailable", error.to_string());
                 (Verdict::Failed, None, condition)
             }
         };
         if is_probe {
-            self.on_check(now, verdict);
+            self.on_probe_result(now, verdict);
         } else {
-            self.state
-                .record_receiver_result(verdict, &condition.reason);
+            let reason = &condition.reason;
+            self.state.record_receiver_result(verdict, reason);
             let answer = &condition.message;
             if let Some(refused) = self.outbox.on_answer(now, verdict, answer, retry_after) {
                 self.record_skipped(refused);
             }
             self.update_progress();
         }
-        if verdict == Verdict::Taken && is_probe && self.state.receiver_failed() {
+        if verdict == Verdict::Taken && is_probe && self.state.receiver_fails {
             return;
         }
         if verdict == Verdict::Taken {
-            self.check.0 = None;
+            self.probe_at = None;
             self.state.behind_since = None;
             self.state.sent += i64::try_from(count).unwrap_or_default();
             self.common.metrics.sent.inc_by(count);
@@ -436,7 +408,8 @@ impl DestinationLoop {
         // Whether a receiver is away for a moment only shows later. Everything else needs somebody.
         let is_transient =
             ["Unreachable", "GatewayUnavailable", "ReceiverFails"].contains(&&*condition.reason);
-        if !is_transient || self.outbox.failures().max(self.check.1) >= REPORT_FAILURES_FROM {
+        if !is_transient || self.outbox.failures().max(self.probe_failures) >= REPORT_FAILURES_FROM
+        {
             self.set_ready(condition);
         }
     }
@@ -444,43 +417,34 @@ impl DestinationLoop {
     /// Replaces the condition `Ready`. A missing gateway doesn't hide that the receiver fails: the core that takes
     /// over learns that from the condition alone.
     fn set_ready(&mut self, condition: ConditionState) {
-        if condition.reason != "GatewayUnavailable" || !self.state.receiver_failed() {
+        if condition.reason != "GatewayUnavailable" || !self.state.receiver_fails {
             self.state.ready = condition;
         }
     }
 
-    fn ready_after_answer(verdict: Verdict, answer: &Answer, is_check: bool) -> ConditionState {
-        let Answer {
-            status, text, host, ..
-        } = answer;
+    fn ready_after_answer(verdict: Verdict, answer: &Answer, is_probe: bool) -> ConditionState {
+        let host = &answer.host;
+        let failure = || format!("{host} answered {}: {}", answer.status, answer.text);
         match verdict {
-            Verdict::Taken if is_check => {
-                ConditionState::new(true, "AsExpected", "it waits for Observations")
+            Verdict::Taken if is_probe => {
+                ConditionState::ok("AsExpected", "it waits for Observations")
             }
             Verdict::Taken => {
-                ConditionState::new(true, "AsExpected", format!("{host} takes Observations"))
+                ConditionState::ok("AsExpected", format!("{host} takes Observations"))
             }
-            Verdict::Refused => ConditionState::new(
-                false,
-                "ReceiverRefuses",
-                format!("{host} answered {status}: {text}"),
-            ),
-            Verdict::Failed => ConditionState::new(
-                false,
-                "ReceiverFails",
-                format!("{host} answered {status}: {text}"),
-            ),
+            Verdict::Refused => ConditionState::not_ok("ReceiverRefuses", failure()),
+            Verdict::Failed => ConditionState::not_ok("ReceiverFails", failure()),
         }
     }
 
-    /// Records whether a gateway is able to send to the Destination. After a failure it schedules the next check.
-    fn on_check(&mut self, now: Instant, verdict: Verdict) {
-        self.check = if verdict == Verdict::Taken {
-            (None, 0)
+    /// Records whether a gateway is able to send to the Destination. After a failure it schedules the next probe.
+    fn on_probe_result(&mut self, now: Instant, verdict: Verdict) {
+        if verdict == Verdict::Taken {
+            (self.probe_at, self.probe_failures) = (None, 0);
         } else {
-            let failures = self.check.1.saturating_add(1);
-            (Some(now + wait(failures, None)), failures)
-        };
+            self.probe_failures = self.probe_failures.saturating_add(1);
+            self.probe_at = Some(now + wait(self.probe_failures, None));
+        }
     }
 
     fn record_skipped(&mut self, rejection: Rejection) {

@@ -6,14 +6,11 @@ use ::delivery::answer::Verdict;
 use ::feed::{Progress, WatchPosition};
 
 use crate::{
-    conditions::{ConditionState, created_at, parse_time, time},
+    conditions::{ConditionState, accepted_and_ready, created_at, parse_time, time},
     observations::{self, IDLE_EVERY},
     sources::cursor,
 };
-use api::{
-    Destination, DestinationStatus, condition::ConditionType, destination::Refusals,
-    ingestor::Followed,
-};
+use api::{Destination, DestinationStatus, destination::Refusals, ingestor::Followed};
 use base::{LogId, Millis};
 
 /// How often a Destination's status records which Observations were sent, while some are being sent. If the gateway
@@ -38,7 +35,7 @@ const fn scope_name(destination: &Destination) -> &'static str {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SentUpTo {
     pub(super) progress: Progress,
-    /// Creation time of the newest Observation that was read up to `progress`, a position in the API's changes.
+    /// Creation time of the newest Observation that was read up to `progress`.
     pub(super) newest: Millis,
 }
 
@@ -56,7 +53,7 @@ pub(super) struct SendingState {
     pub(super) ready: ConditionState,
     /// True if the last request to the Destination's receiver failed. The condition `Ready` doesn't always say so:
     /// if no gateway is able to send, it reports that instead.
-    receiver_fails: bool,
+    pub(super) receiver_fails: bool,
 }
 
 impl SendingState {
@@ -81,39 +78,27 @@ impl SendingState {
         }
         // The condition of the core before this one holds until a gateway says something else. The condition of
         // another spec doesn't.
-        let ready = status.conditions.iter();
-        let mut ready = ready.filter(|one| one.observed_generation == meta.generation);
-        let ready = ready.find(|one| one.type_ == "Ready");
-        let ready =
-            ready.map(|one| ConditionState::new(one.status == "True", &one.reason, &*one.message));
-        let reason = ready.as_ref().map_or("", |ready| &ready.reason);
+        let ready = status.conditions.iter().find(|condition| {
+            condition.type_ == "Ready" && condition.observed_generation == meta.generation
+        });
+        let ready = ready.map_or_else(
+            || ConditionState::not_ok("Pending", "no gateway has looked at it yet"),
+            |it| ConditionState::new(it.status == "True", &it.reason, &*it.message),
+        );
+        let behind_since = source.and_then(|source| parse_time(source.behind_since.as_ref()?));
+        let newest = status.newest.as_deref().and_then(parse_time);
+        let newest = newest.unwrap_or(created);
         Self {
-            receiver_fails: RECEIVER_FAILURES.contains(&reason),
-            behind_since: source
-                .and_then(|source| source.behind_since.as_deref())
-                .and_then(parse_time),
-            sent_up_to: SentUpTo {
-                progress,
-                newest: status
-                    .newest
-                    .as_deref()
-                    .and_then(parse_time)
-                    .unwrap_or(created),
-            },
+            receiver_fails: RECEIVER_FAILURES.contains(&&*ready.reason),
+            behind_since,
+            sent_up_to: SentUpTo { progress, newest },
             host: status.to,
             sent: status.sent,
             refused: status.refused,
             log: cursor::stored_log(source),
-            accepted: ConditionState::new(true, "AsExpected", "the spec is in force"),
-            ready: ready.unwrap_or_else(|| {
-                ConditionState::new(false, "Pending", "no gateway has looked at it yet")
-            }),
+            accepted: ConditionState::ok("AsExpected", "the spec is in force"),
+            ready,
         }
-    }
-
-    /// Returns whether the last request to the Destination's receiver failed.
-    pub(super) const fn receiver_failed(&self) -> bool {
-        self.receiver_fails
     }
 
     /// Records whether the Destination's receiver failed, by the outcome of a request that sent Observations to it.
@@ -130,12 +115,6 @@ impl SendingState {
         let stored = destination.status.as_ref();
         let old = stored.map_or(&[][..], |status| &status.conditions);
         let generation = destination.metadata.generation;
-        let conditions = [
-            (ConditionType::Accepted, &self.accepted),
-            (ConditionType::Ready, &self.ready),
-        ];
-        let conditions =
-            conditions.map(|(kind, condition)| condition.to_condition(kind, old, generation, now));
         DestinationStatus {
             observed_generation: generation,
             to: self.host.clone(),
@@ -151,13 +130,12 @@ impl SendingState {
             }),
             newest: Some(time(self.sent_up_to.newest).to_string()),
             owner: stored.and_then(|status| status.owner.clone()),
-            conditions: conditions.into(),
+            conditions: accepted_and_ready(&self.accepted, &self.ready, old, generation, now),
         }
     }
 }
 
-/// Returns how long after the last write a changed status of a Destination is to be written; `None` if it hasn't
-/// changed.
+/// Returns how long after the last write a status is to be written; `None` if it hasn't changed.
 pub(super) fn write_delay(
     before: Option<&DestinationStatus>,
     after: &DestinationStatus,
@@ -185,16 +163,20 @@ pub(super) fn write_delay(
 
 #[cfg(test)]
 mod tests {
-    use api::{DestinationSpec, ingestor::Listed};
+    use api::ingestor::Listed;
     use serde_json::json;
 
     use super::*;
 
+    fn destination() -> Destination {
+        let spec = json!({ "webhook": { "url": "https://a.test/" } });
+        Destination::new("hook", serde_json::from_value(spec).unwrap())
+    }
+
     #[test]
     fn changed_scope_keeps_the_version() {
-        let spec = json!({ "webhook": { "url": "https://a.test/" }, "allNamespaces": true });
-        let spec: DestinationSpec = serde_json::from_value(spec).unwrap();
-        let mut destination = Destination::new("hook", spec);
+        let mut destination = destination();
+        destination.spec.all_namespaces = true;
         destination.metadata.resource_version = Some("9".to_owned());
         let list = Listed {
             version: Some("8".to_owned()),
@@ -207,10 +189,7 @@ mod tests {
                 list,
                 ..Followed::default()
             };
-            destination.status = Some(DestinationStatus {
-                source: Some(source),
-                ..DestinationStatus::default()
-            });
+            destination.status.get_or_insert_default().source = Some(source);
             let reached = SendingState::from_status(&destination).sent_up_to;
             assert_eq!(reached.progress.place, Some(WatchPosition::After(7)));
         }
@@ -218,15 +197,12 @@ mod tests {
 
     #[test]
     fn gateway_outage_keeps_receiver_failure() {
-        let spec = json!({ "webhook": { "url": "https://a.test/" } });
-        let spec: DestinationSpec = serde_json::from_value(spec).unwrap();
-        let mut state = SendingState::from_status(&Destination::new("hook", spec));
-        assert!(!state.receiver_failed());
+        let mut state = SendingState::from_status(&destination());
+        assert!(!state.receiver_fails);
         state.record_receiver_result(Verdict::Failed, "ReceiverFails");
         state.record_receiver_result(Verdict::Failed, "GatewayUnavailable");
-        state.ready = ConditionState::new(false, "GatewayUnavailable", "");
-        assert!(state.receiver_failed());
+        assert!(state.receiver_fails);
         state.record_receiver_result(Verdict::Taken, "AsExpected");
-        assert!(!state.receiver_failed());
+        assert!(!state.receiver_fails);
     }
 }

@@ -1,5 +1,4 @@
-//! Stores the Ingestors that the watch has shown, with indexes by name, bucket (shard) and URL path. It does no
-//! I/O.
+//! Stores the Ingestors that the watch has shown, with indexes by name, bucket and URL path. It does no I/O.
 //!
 //! One that is made, changed or deleted costs the same however many there are: nothing here passes
 //! over all of them but what is asked for all of them.
@@ -11,18 +10,19 @@ use std::{
 
 use api::{
     Ingestor,
-    paths::{Claims, Owner, path_of},
+    paths::{Claims, path_of},
 };
 use base::{Bucket, IngestorUid};
-use journal::changes::{Changes, Cursor, Since};
+use journal::changes::Changes;
 
+/// Only `put` and `remove` change the indexes, so that they stay consistent.
 #[derive(Debug, Default)]
 pub(super) struct IngestorIndex {
-    by_uid: BTreeMap<IngestorUid, Arc<Ingestor>>,
+    pub(super) by_uid: BTreeMap<IngestorUid, Arc<Ingestor>>,
     by_name: HashMap<Name, IngestorUid>,
-    by_bucket: BTreeMap<Bucket, BTreeSet<IngestorUid>>,
-    paths: Claims,
-    changes: Changes<IngestorUid>,
+    pub(super) by_bucket: BTreeMap<Bucket, BTreeSet<IngestorUid>>,
+    pub(super) paths: Claims,
+    pub(super) changes: Changes<IngestorUid>,
 }
 
 /// Namespace and name of an Ingestor.
@@ -82,40 +82,6 @@ impl IngestorIndex {
             self.changes.note(&IngestorUid(other.into()));
         }
     }
-
-    pub(super) fn get(&self, uid: &IngestorUid) -> Option<&Arc<Ingestor>> {
-        self.by_uid.get(uid)
-    }
-
-    pub(super) fn all(&self) -> impl Iterator<Item = (&IngestorUid, &Arc<Ingestor>)> {
-        self.by_uid.iter()
-    }
-
-    pub(super) fn of_buckets<'a>(
-        &'a self,
-        buckets: impl IntoIterator<Item = &'a Bucket>,
-    ) -> impl Iterator<Item = &'a IngestorUid> {
-        let uids = buckets.into_iter().filter_map(|it| self.by_bucket.get(it));
-        uids.flatten()
-    }
-
-    /// Returns the number of Ingestors in each bucket that has any.
-    pub(super) fn by_bucket(&self) -> impl Iterator<Item = (Bucket, usize)> {
-        self.by_bucket
-            .iter()
-            .map(|(bucket, uids)| (*bucket, uids.len()))
-    }
-
-    /// Returns the owner of the URL path for which an Ingestor asks, if that is another Ingestor.
-    pub(super) fn conflict(&self, ingestor: &Ingestor) -> Option<&Owner> {
-        self.paths.conflict(ingestor)
-    }
-
-    /// Returns the Ingestors that have changed or were deleted since `cursor`, and those whose URL path has come to
-    /// another Ingestor since then. Also returns the cursor for the next call.
-    pub(super) fn since(&mut self, cursor: Cursor) -> (Cursor, Since<IngestorUid>) {
-        self.changes.since(cursor)
-    }
 }
 
 #[cfg(test)]
@@ -124,7 +90,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use api::paths::owners;
+    use api::paths::{Owner, owners};
+    use journal::changes::{Cursor, Since};
 
     fn ingestor(uid: u32, name: u32, path: Option<u32>) -> Arc<Ingestor> {
         let created = format!("2026-01-01T00:00:{:02}Z", uid % 3);
@@ -155,32 +122,19 @@ mod tests {
         let mut followed: BTreeMap<IngestorUid, (Arc<Ingestor>, Option<Owner>)> = BTreeMap::new();
         let mut next = 0;
         for step in 0..4_000 {
-            let old = random.random_range(0..40);
-            match random.random_range(0..4) {
-                0 => {
-                    let uids: Vec<_> = index.by_uid.keys().cloned().collect();
-                    if let Some(uid) = uids.get(old) {
-                        index.remove(uid);
-                    }
-                }
-                1 => {
-                    let found = index
-                        .by_uid
-                        .iter()
-                        .nth(old)
-                        .map(|(uid, it)| (uid.clone(), it));
-                    if let Some((uid, before)) = found {
-                        let mut changed = (**before).clone();
-                        let webhook = changed.spec.source.webhook.as_mut().unwrap();
-                        webhook.path = Some(format!("n{}", random.random_range(0..12)));
-                        assert_eq!(index.put(uid, Arc::new(changed)), None);
-                    }
+            let old = index.by_uid.iter().nth(random.random_range(0..40));
+            let old = old.map(|(uid, ingestor)| (uid.clone(), Ingestor::clone(ingestor)));
+            match (random.random_range(0..4), old) {
+                (0 | 1, None) => {}
+                (0, Some((uid, _))) => index.remove(&uid),
+                (1, Some((uid, mut changed))) => {
+                    let webhook = changed.spec.source.webhook.as_mut().unwrap();
+                    webhook.path = Some(format!("n{}", random.random_range(0..12)));
+                    assert_eq!(index.put(uid, Arc::new(changed)), None);
                 }
                 _ => {
                     next += 1;
-                    let path = random
-                        .random_ratio(1, 2)
-                        .then(|| random.random_range(0..12));
+                    let path = Some(random.random_range(0..12)).filter(|_| random.random());
                     let new = ingestor(next, random.random_range(0..30), path);
                     let same = |it: &Arc<Ingestor>| name_of(it) == name_of(&new);
                     let same = index.by_uid.iter().find(|(_, it)| same(it));
@@ -190,34 +144,32 @@ mod tests {
                 }
             }
             let all = owners(index.by_uid.values().map(|it| &**it));
-            let mut by_bucket: BTreeMap<Bucket, usize> = BTreeMap::new();
+            let mut by_bucket: BTreeMap<Bucket, BTreeSet<IngestorUid>> = BTreeMap::new();
             for (uid, it) in &index.by_uid {
-                assert_eq!(index.conflict(it), all.conflict(it));
+                assert_eq!(index.paths.conflict(it), all.conflict(it));
                 assert_eq!(index.by_name.get(&name_of(it)), Some(uid));
-                *by_bucket.entry(Bucket::of(uid)).or_default() += 1;
+                let bucket = by_bucket.entry(Bucket::of(uid)).or_default();
+                bucket.insert(uid.clone());
             }
             assert_eq!(index.by_name.len(), index.by_uid.len());
-            assert!(index.by_bucket().eq(by_bucket));
+            assert_eq!(index.by_bucket, by_bucket);
             if step % 7 == 0 {
-                let (now, since) = index.since(cursor);
+                let (now, since) = index.changes.since(cursor);
                 cursor = now;
                 let changed = match since {
                     Since::All => index.by_uid.keys().cloned().collect(),
                     Since::These(uids) => uids,
                 };
+                let with_owner = |it: &Arc<Ingestor>| (Arc::clone(it), all.conflict(it).cloned());
                 for uid in changed {
-                    match index.get(&uid) {
-                        Some(it) => {
-                            let now = (Arc::clone(it), index.conflict(it).cloned());
-                            followed.insert(uid, now);
-                        }
-                        None => drop(followed.remove(&uid)),
-                    }
+                    match index.by_uid.get(&uid) {
+                        Some(it) => followed.insert(uid, with_owner(it)),
+                        None => followed.remove(&uid),
+                    };
                 }
-                let now = index.by_uid.iter();
-                let now =
-                    now.map(|(uid, it)| (uid.clone(), (Arc::clone(it), all.conflict(it).cloned())));
-                assert_eq!(followed, now.collect());
+                let expected = index.by_uid.iter();
+                let expected = expected.map(|(uid, it)| (uid.clone(), with_owner(it)));
+                assert_eq!(followed, expected.collect());
             }
         }
     }

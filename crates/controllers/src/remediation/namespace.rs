@@ -2,10 +2,14 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use kube::ResourceExt as _;
 use tokio::sync::Notify;
 use tracing::{debug, warn};
 
-use super::{remediator, target::StepError};
+use super::{
+    remediator,
+    target::{StepError, retry_delay},
+};
 use crate::{Context, conditions::ConditionState, conditions::time};
 use api::{RemediationStatus, ZenAgentRemediation, condition::ConditionType, remediation::Phase};
 use base::{IngestorUid, Millis};
@@ -13,39 +17,47 @@ use ops::kube::{
     call::{self, Call},
     failure::Verb,
 };
-use remedy::{
-    Refusal,
-    steps::{Step, next, reason_to_wait, why_ended},
-};
+use remedy::steps::{Step, next, reason_to_wait, why_ended};
 use resources::{
     status::{Target, replace},
     target::Remediator,
 };
 
-/// How long a remediation waits before a step that lacks something: a right, a policy, or this core's permission to
-/// write.
+/// Wait before a step that lacks something: a right, a policy, or this core's permission to write.
 const BLOCKED_RETRY: Duration = Duration::from_secs(10);
 
 /// Longest time until all remediations of a namespace are checked again for steps that are due.
 const IDLE_RESYNC: Duration = Duration::from_mins(10);
 
-/// Maximum number of steps, such as changing its target, that a remediation makes before the next has its turn.
+/// Maximum number of steps that a remediation makes before the next has its turn.
 const MAX_STEPS_PER_TURN: usize = 8;
 
 pub(super) struct NamespaceRemediations {
-    pub(super) context: Arc<Context>,
-    pub(super) namespace: String,
-    /// UID of the Namespace. Its type is that of Ingestors' UIDs, since it determines the bucket in the same way.
+    context: Arc<Context>,
+    namespace: String,
+    /// It has the type of Ingestors' UIDs, since it determines the bucket in the same way.
     namespace_uid: IngestorUid,
-    pub(super) remediator: Remediator,
+    remediator: Remediator,
     /// Remediations of the namespace as they were last read or written, by name.
-    pub(super) remediations: BTreeMap<String, ZenAgentRemediation>,
+    remediations: BTreeMap<String, ZenAgentRemediation>,
     /// Remediations that can't go on yet, by name, each with its `resourceVersion` and a time. They are tried again
     /// at this time, or as soon as the remediation has another `resourceVersion`.
     blocked: BTreeMap<String, (Option<String>, Millis)>,
 }
 
-/// Result of one step of a remediation, such as the change of its target.
+/// Carries out one step of one remediation.
+pub(super) struct StepRunner<'a> {
+    pub(super) context: &'a Context,
+    pub(super) remediator: &'a Remediator,
+    pub(super) namespace: &'a str,
+    namespace_uid: &'a IngestorUid,
+    pub(super) remediation: &'a ZenAgentRemediation,
+    /// All remediations of the namespace, by name.
+    pub(super) siblings: &'a BTreeMap<String, ZenAgentRemediation>,
+}
+
+pub(super) type StepResult = Result<StepOutcome, StepError>;
+
 pub(super) enum StepOutcome {
     Stored(Box<ZenAgentRemediation>),
     Removed,
@@ -79,7 +91,7 @@ impl NamespaceRemediations {
                 Ok(remediations) => self.advance_all(remediations).await,
                 Err(failure) => {
                     debug!(%failure, "remediations can't be read; it is tried again");
-                    StepError::retry_delay(&failure)
+                    retry_delay(&failure)
                 }
             };
             tokio::select! {
@@ -91,13 +103,7 @@ impl NamespaceRemediations {
 
     /// Takes every remediation of the namespace as far as it can go. Returns for how long nothing more will be due.
     async fn advance_all(&mut self, remediations: Vec<ZenAgentRemediation>) -> Duration {
-        let named = remediations.into_iter();
-        let named = named.map(|remediation| {
-            (
-                remediation.metadata.name.clone().unwrap_or_default(),
-                remediation,
-            )
-        });
+        let named = remediations.into_iter().map(|it| (it.name_any(), it));
         self.remediations = named.collect();
         let names: Vec<String> = self.remediations.keys().cloned().collect();
         self.blocked
@@ -120,7 +126,7 @@ impl NamespaceRemediations {
             let Some(remediation) = self.remediations.get(name) else {
                 break;
             };
-            let now = self.now();
+            let now = self.context.clock.now();
             let version = remediation.metadata.resource_version.clone();
             if let Some((blocked_version, until)) = self.blocked.get(name)
                 && *blocked_version == version
@@ -132,9 +138,17 @@ impl NamespaceRemediations {
             if let Step::Wait(until) = step {
                 return Ok(until.since(now));
             }
-            let outcome = match self.run_step(remediation, step).await {
+            let runner = StepRunner {
+                context: &self.context,
+                remediator: &self.remediator,
+                namespace: &self.namespace,
+                namespace_uid: &self.namespace_uid,
+                remediation,
+                siblings: &self.remediations,
+            };
+            let outcome = match runner.run(step).await {
                 Ok(outcome) => outcome,
-                Err(error) => self.handle_step_error(remediation, error).await,
+                Err(error) => runner.handle_error(error).await,
             };
             match outcome {
                 StepOutcome::Stored(stored) => {
@@ -144,7 +158,7 @@ impl NamespaceRemediations {
                     self.remediations.remove(name);
                 }
                 StepOutcome::RetryAfter(wait) => {
-                    let until = self.now().plus(wait);
+                    let until = self.context.clock.now().plus(wait);
                     self.blocked.insert(name.to_owned(), (version, until));
                     return Ok(wait);
                 }
@@ -158,205 +172,159 @@ impl NamespaceRemediations {
             IDLE_RESYNC
         })
     }
+}
 
-    pub(super) fn now(&self) -> Millis {
-        self.context.clock.now()
-    }
-
-    async fn run_step(
-        &self,
-        remediation: &ZenAgentRemediation,
-        step: Step,
-    ) -> Result<StepOutcome, StepError> {
-        if self.owner().is_none() {
+impl StepRunner<'_> {
+    async fn run(&self, step: Step) -> StepResult {
+        if self.context.status_owner(self.namespace_uid).is_none() {
             return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
         }
         match step {
             Step::Propose => {
-                let plan = self.plan_change(remediation).await?;
-                self.propose(remediation, &plan, ("ApprovalRequired", ""))
-                    .await
+                let plan = self.plan_change().await?;
+                self.propose(&plan, "ApprovalRequired", "").await
             }
             Step::Begin => {
-                let approval = remediation.spec.approval.as_ref();
-                let plan = approval.map(|it| &*it.plan).unwrap_or_default();
-                self.begin(remediation, plan, approval.map(|it| &*it.by))
-                    .await
+                let approval = self.remediation.spec.approval.as_ref();
+                let digest = approval.map(|it| &*it.plan).unwrap_or_default();
+                self.begin(digest, approval.map(|it| &*it.by)).await
             }
-            Step::AskRule => self.consult_rule(remediation).await,
-            Step::Change => self.apply_change(remediation).await,
-            Step::Verify => self.verify(remediation).await,
-            Step::Undo => match self.undo(remediation).await {
-                // An undo that fails leaves the change in place.
+            Step::AskRule => self.consult_rule().await,
+            Step::Change => self.apply_change().await,
+            Step::Verify => self.verify().await,
+            Step::Undo => match self.undo().await {
+                // An undo that fails leaves the change in place, and the remediation in its phase.
                 Err(StepError::Permanent(refusal)) => {
-                    self.record_failed_undo(remediation, refusal).await
+                    let ready = ConditionState::not_ok(refusal.reason, refusal.message);
+                    self.write_status(ready, self.observed_status()).await
                 }
-                outcome => outcome,
+                result => result,
             },
             Step::End(phase) => {
-                let condition =
-                    ConditionState::new(true, phase.as_str(), why_ended(remediation, phase));
-                self.end(remediation, phase, condition).await
+                let ready = ConditionState::ok(phase.as_str(), why_ended(self.remediation, phase));
+                self.write_status(ready, self.ended_status(phase)).await
             }
-            Step::Remove => self.remove(remediation).await,
+            Step::Remove => self.delete_remediation().await,
             Step::Wait(_) => Ok(StepOutcome::RetryAfter(IDLE_RESYNC)),
         }
     }
 
-    /// Leaves a remediation in its phase after an undo has failed, and writes the reason into its status.
-    pub(super) async fn record_failed_undo(
-        &self,
-        remediation: &ZenAgentRemediation,
-        refusal: Refusal,
-    ) -> Result<StepOutcome, StepError> {
-        let condition = ConditionState::new(false, refusal.reason, refusal.message);
-        self.write_status(remediation, condition, |status| {
-            status.observed_generation = remediation.metadata.generation;
-        })
-        .await
-    }
-
-    pub(super) async fn end(
-        &self,
-        remediation: &ZenAgentRemediation,
-        phase: Phase,
-        condition: ConditionState,
-    ) -> Result<StepOutcome, StepError> {
-        let now = self.now_as_text();
-        self.write_status(remediation, condition, |status| {
-            status.observed_generation = remediation.metadata.generation;
-            status.phase = Some(phase);
-            status.ended_at = Some(now);
-        })
-        .await
-    }
-
-    /// Handles a remediation's step that couldn't be made: writes the reason into the status, or waits for another
-    /// try.
-    async fn handle_step_error(
-        &self,
-        remediation: &ZenAgentRemediation,
-        error: StepError,
-    ) -> StepOutcome {
-        let stored = match error {
+    /// Handles a step that couldn't be made: writes the reason into the status, or waits for another try.
+    async fn handle_error(&self, error: StepError) -> StepOutcome {
+        let result = match error {
             StepError::Permanent(refusal) => {
-                let target = &remediation.spec.target;
-                let title = format!("{}/{}", target.kind, target.name);
-                let now = self.now_as_text();
-                let condition = ConditionState::new(false, refusal.reason, refusal.message);
-                self.write_status(remediation, condition, |status| {
-                    status.observed_generation = remediation.metadata.generation;
-                    status.phase = Some(Phase::Failed);
-                    status.target = Some(title);
-                    status.ended_at = Some(now);
-                })
-                .await
+                let mut status = self.ended_status(Phase::Failed);
+                status.target = Some(self.target_title());
+                let ready = ConditionState::not_ok(refusal.reason, refusal.message);
+                self.write_status(ready, status).await
             }
             StepError::Blocked(refusal) => {
-                let reason = reason_to_wait(remediation, refusal.reason);
-                let condition = ConditionState::new(false, reason, refusal.message);
-                let stored = self.write_status(remediation, condition, |_| {}).await;
-                stored.map(|_| StepOutcome::RetryAfter(BLOCKED_RETRY))
+                let written = self.write_waiting(refusal.reason, refusal.message).await;
+                written.map(|_| StepOutcome::RetryAfter(BLOCKED_RETRY))
             }
             // The API server answers, but something behind it fails, such as a webhook.
-            StepError::Transient(failure)
-                if failure.cause.code().is_some_and(|code| code >= 500) =>
-            {
-                let reason = reason_to_wait(remediation, "Unavailable");
-                let condition = ConditionState::new(false, reason, failure.to_string());
-                let stored = self.write_status(remediation, condition, |_| {}).await;
-                stored.map(|_| StepOutcome::RetryAfter(StepError::retry_delay(&failure)))
+            StepError::Transient(failure) if matches!(failure.cause.code(), Some(500..)) => {
+                let written = self.write_waiting("Unavailable", failure.to_string()).await;
+                written.map(|_| StepOutcome::RetryAfter(retry_delay(&failure)))
             }
-            error @ (StepError::Transient(_) | StepError::StatusWrite(_)) => Err(error),
+            StepError::Transient(_) | StepError::StatusWrite(_) => Err(error),
         };
-        match stored {
+        match result {
             Ok(outcome) => outcome,
             Err(StepError::Transient(failure)) => {
                 if failure.cause.code() != Some(409) {
-                    warn!(remediation = %self.full_name(remediation), %failure, "a remediation waits; it is tried again");
+                    warn!(remediation = %self.full_name(), %failure, "a remediation waits; it is tried again");
                 }
-                StepOutcome::RetryAfter(StepError::retry_delay(&failure))
+                StepOutcome::RetryAfter(retry_delay(&failure))
             }
-            Err(StepError::StatusWrite(failure)) => {
-                let wait = StepError::retry_delay(&failure);
-                match failure.cause.code() {
-                    None | Some(409 | 500..) => StepOutcome::RelistAfter(wait),
-                    Some(_) => {
-                        warn!(remediation = %self.full_name(remediation), %failure, "a status can't be written; it is tried again");
-                        StepOutcome::RetryAfter(wait)
-                    }
+            Err(StepError::StatusWrite(failure)) => match failure.cause.code() {
+                None | Some(409 | 500..) => StepOutcome::RelistAfter(retry_delay(&failure)),
+                Some(_) => {
+                    warn!(remediation = %self.full_name(), %failure, "a status can't be written; it is tried again");
+                    StepOutcome::RetryAfter(retry_delay(&failure))
                 }
-            }
+            },
             Err(StepError::Permanent(_) | StepError::Blocked(_)) => {
                 StepOutcome::RetryAfter(BLOCKED_RETRY)
             }
         }
     }
 
-    async fn remove(&self, remediation: &ZenAgentRemediation) -> Result<StepOutcome, StepError> {
-        let target = Target::of(&remediation.metadata);
+    /// Deletes the remediation itself, unless it has changed since it was read.
+    async fn delete_remediation(&self) -> StepResult {
+        let target = Target::of(&self.remediation.metadata);
         let options = serde_json::json!({
             "apiVersion": "v1", "kind": "DeleteOptions",
             "preconditions": { "uid": target.uid, "resourceVersion": target.resource_version },
         });
-        let path = <ZenAgentRemediation as kube::Resource>::url_path(&(), Some(&self.namespace));
-        let call = Call::new(
-            Verb::Delete,
-            format!("remediation {}", self.full_name(remediation)),
-            format!("{path}/{}", target.name),
-        )
-        .with(options.to_string());
-        match call::send(&self.context.client, call).await {
+        let path = <ZenAgentRemediation as kube::Resource>::url_path(&(), Some(self.namespace));
+        let title = format!("remediation {}", self.full_name());
+        let call = Call::new(Verb::Delete, title, format!("{path}/{}", target.name));
+        match call::send(&self.context.client, call.with(options.to_string())).await {
             Err(failure) if failure.cause.code() != Some(404) => Err(StepError::Transient(failure)),
             Ok(_) | Err(_) => Ok(StepOutcome::Removed),
         }
     }
 
-    /// Writes the remediation's status with the condition `ready` and the fields that `change` sets, if that makes
-    /// a difference.
+    pub(super) fn stored_status(&self) -> RemediationStatus {
+        self.remediation.status.clone().unwrap_or_default()
+    }
+
+    /// Returns the stored status with the current `observedGeneration`, so that an approval counts only once.
+    pub(super) fn observed_status(&self) -> RemediationStatus {
+        let mut status = self.stored_status();
+        status.observed_generation = self.remediation.metadata.generation;
+        status
+    }
+
+    /// Returns the status of a remediation that ends now, in this phase.
+    pub(super) fn ended_status(&self, phase: Phase) -> RemediationStatus {
+        let mut status = self.observed_status();
+        (status.phase, status.ended_at) = (Some(phase), Some(self.now_as_text()));
+        status
+    }
+
+    /// Writes into the status why the remediation can't go on yet.
+    pub(super) async fn write_waiting(&self, reason: &'static str, message: String) -> StepResult {
+        let ready = ConditionState::not_ok(reason_to_wait(self.remediation, reason), message);
+        self.write_status(ready, self.stored_status()).await
+    }
+
+    /// Writes `status` with the condition `ready`, if that differs from the stored status.
     pub(super) async fn write_status(
         &self,
-        remediation: &ZenAgentRemediation,
         ready: ConditionState,
-        change: impl FnOnce(&mut RemediationStatus) + Send,
-    ) -> Result<StepOutcome, StepError> {
-        let Some(owner) = self.owner() else {
+        mut status: RemediationStatus,
+    ) -> StepResult {
+        let Some(owner) = self.context.status_owner(self.namespace_uid) else {
             return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
         };
-        let mut status = remediation.status.clone().unwrap_or_default();
-        let generation = remediation.metadata.generation;
-        let ready = ready.to_condition(
-            ConditionType::Ready,
-            &status.conditions,
-            generation,
-            self.now(),
-        );
+        let (meta, stored) = (&self.remediation.metadata, self.remediation.status.as_ref());
+        let (kind, now) = (ConditionType::Ready, self.context.clock.now());
+        let ready = ready.to_condition(kind, &status.conditions, meta.generation, now);
         status.conditions = vec![ready];
-        change(&mut status);
-        if remediation.status.as_ref() == Some(&status) {
+        if stored == Some(&status) {
             return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
         }
         // If this core ends before the status is written, the next one finds the Observation.
-        self.notify(remediation, &status).await?;
-        let target = Target::of(&remediation.metadata);
-        let statuses = (remediation.status.as_ref(), &status);
-        let stored = replace(&self.context.client, &target, &owner, statuses).await;
-        stored
-            .map(|stored| StepOutcome::Stored(Box::new(stored)))
-            .map_err(StepError::StatusWrite)
-    }
-
-    fn owner(&self) -> Option<api::Owner> {
-        self.context.status_owner(&self.namespace_uid)
+        self.notify(&status).await?;
+        let target = Target::of(meta);
+        let written = replace(&self.context.client, &target, &owner, (stored, &status)).await;
+        let written = written.map_err(StepError::StatusWrite)?;
+        Ok(StepOutcome::Stored(Box::new(written)))
     }
 
     /// Returns the current time in the format of statuses.
     pub(super) fn now_as_text(&self) -> String {
-        time(self.now()).to_string()
+        time(self.context.clock.now()).to_string()
     }
 
-    pub(super) fn full_name(&self, remediation: &ZenAgentRemediation) -> String {
-        let name = remediation.metadata.name.as_deref().unwrap_or_default();
-        format!("{}/{name}", self.namespace)
+    pub(super) fn target_title(&self) -> String {
+        let target = &self.remediation.spec.target;
+        format!("{}/{}", target.kind, target.name)
+    }
+
+    pub(super) fn full_name(&self) -> String {
+        format!("{}/{}", self.namespace, self.remediation.name_any())
     }
 }

@@ -2,13 +2,12 @@
 
 use serde_json::json;
 
-use super::{namespace::NamespaceRemediations, target::StepError};
-use crate::{conditions::time, notification};
-use api::{RemediationStatus, ZenAgentRemediation, remediation::Phase};
+use super::{namespace::StepRunner, target::StepError};
+use crate::notification;
+use api::{RemediationStatus, remediation::Phase};
 use remedy::steps::BY_RULE;
 
-/// Returns the event type and the severity of the Observation about a remediation that has reached a phase; `None`
-/// for phases that people needn't know of.
+/// Returns how people are told that a remediation has reached a phase; `None` if they needn't know.
 const fn event_type_and_severity(phase: Phase) -> Option<(&'static str, &'static str)> {
     match phase {
         Phase::Proposed => Some(("remediation_proposed", "high")),
@@ -23,14 +22,10 @@ fn ready_reason(status: &RemediationStatus) -> &str {
     status.conditions.first().map_or("", |ready| &ready.reason)
 }
 
-impl NamespaceRemediations {
-    /// Creates an Observation about a remediation if its new status has something that people should know.
-    pub(super) async fn notify(
-        &self,
-        remediation: &ZenAgentRemediation,
-        new: &RemediationStatus,
-    ) -> Result<(), StepError> {
-        let old = remediation.status.clone().unwrap_or_default();
+impl StepRunner<'_> {
+    /// Creates an Observation about the remediation if its `new` status has something that people should know.
+    pub(super) async fn notify(&self, new: &RemediationStatus) -> Result<(), StepError> {
+        let old = self.stored_status();
         let is_news = new.phase != old.phase
             || new.phase == Some(Phase::Proposed)
                 && (new.plan != old.plan || ready_reason(&old) == BY_RULE);
@@ -40,21 +35,20 @@ impl NamespaceRemediations {
             return Ok(());
         };
         let id = format!("{event}/{}", new.plan.as_deref().unwrap_or_default());
-        let target = &remediation.spec.target;
+        let (meta, target) = (&self.remediation.metadata, &self.remediation.spec.target);
         let spec = json!({
             "source": "zen-fabric", "category": "operations", "severity": severity, "eventType": event,
-            "detectedAt": time(self.context.clock.now()).to_string(),
+            "detectedAt": self.now_as_text(),
             "resource": {
                 "apiVersion": target.api_version, "kind": target.kind, "name": target.name,
-                "namespace": target.namespace.as_ref().unwrap_or(&self.namespace),
+                "namespace": target.namespace.as_deref().unwrap_or(self.namespace),
             },
             "details": {
                 "change": new.change, "summary": new.conditions.first().map(|ready| &ready.message),
             },
             "ttlSecondsAfterCreation": notification::TTL_SECONDS,
         });
-        let created =
-            notification::create(&self.context.client, &remediation.metadata, &id, &spec).await;
+        let created = notification::create(&self.context.client, meta, &id, &spec).await;
         created.map_err(StepError::Transient)
     }
 }

@@ -1,5 +1,4 @@
-//! Runs the loop of one `RemediationRule`: it follows Observations, and creates remediations or Jobs for those that
-//! match the rule.
+//! Runs the loop of one `RemediationRule`: it creates remediations or Jobs for the Observations that match the rule.
 
 mod jobs;
 
@@ -10,20 +9,19 @@ use std::{
 
 use ::feed::{FeedState, Object, Scope, Trouble};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::Resource as _;
+use kube::{Resource as _, ResourceExt as _};
 use tracing::{debug, warn};
 
-use super::{remediator, target::StepError};
+use super::{remediator, target::retry_delay};
 use crate::{
     Context,
-    conditions::ConditionState,
+    conditions::{ConditionState, accepted_and_ready},
     observations::{self, IDLE_EVERY},
     sources::cursor,
 };
 use api::{
     Observation, RemediationRule, RemediationRuleStatus, ZenAgentRemediation,
-    annotations::INGESTOR_UID, condition::ConditionType, decision::Identity,
-    remediation::Target as Wanted,
+    annotations::INGESTOR_UID, decision::Identity, remediation::Target as ChangeTarget,
 };
 use base::{IngestorUid, Millis};
 use decide::names;
@@ -48,13 +46,12 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 /// Age from which an Observation creates no remediation or Job: it may be a repetition, or its cause may be over.
 const MAX_AGE: Duration = Duration::from_hours(24);
 
-/// Value of the field `status.source.of` of every `RemediationRule`. In an Ingestor, this field says for which
-/// settings the status's reading position is valid; that of a rule is valid for all settings.
+/// Value of `status.source.of`. Unlike that of an Ingestor, the position of a rule is valid for all settings.
 const CURSOR_DIGEST: &str = "rule";
 
 struct RuleLoop {
     context: Arc<Context>,
-    /// UID of the rule's namespace, in the type of Ingestors' UIDs: it determines the bucket in the same way.
+    /// It has the type of Ingestors' UIDs, since it determines the bucket in the same way.
     namespace_uid: IngestorUid,
     /// The rule as it was last read or written.
     stored: RemediationRule,
@@ -64,7 +61,7 @@ struct RuleLoop {
     informer: Informer,
     /// True if objects of the target's kind have no namespace; `None` until the API server has said it.
     is_cluster_wide: Option<bool>,
-    /// Number of unfinished Jobs of the rule; `None`: they have to be counted.
+    /// `None`: they have to be counted.
     unfinished_jobs: Option<usize>,
     /// Reason why the next Job waits; `None` if it can start.
     job_blocker: Option<ConditionState>,
@@ -87,7 +84,7 @@ pub(super) async fn run(
     let stored: RemediationRule = loop {
         match call::get(&context.client, Some(&target.namespace), &target.name).await {
             Ok(stored) => break stored,
-            Err(failure) => tokio::time::sleep(StepError::retry_delay(&failure)).await,
+            Err(failure) => tokio::time::sleep(retry_delay(&failure)).await,
         }
     };
     let compiled =
@@ -113,11 +110,8 @@ pub(super) async fn run(
         if rule_loop.compiled.is_ok() {
             rule_loop.informer.ask(now.instant);
         }
-        let until_wakeup = rule_loop
-            .informer
-            .feed
-            .next_wakeup()
-            .map(|at| at.saturating_duration_since(now.instant));
+        let wakeup = rule_loop.informer.feed.next_wakeup();
+        let until_wakeup = wakeup.map(|at| at.saturating_duration_since(now.instant));
         let wait = until_wakeup.unwrap_or(POLL_EVERY).min(POLL_EVERY);
         let event = tokio::time::timeout(wait, rule_loop.informer.next(true)).await;
         if let Ok(event) = event {
@@ -132,10 +126,7 @@ fn new_informer(context: &Context, rule: &RemediationRule) -> Informer {
     let event_type = rule.spec.matches.event_type.as_ref();
     let fields = event_type.map_or_else(String::new, |it| format!("spec.eventType={it}"));
     let selector = observations::selector(rule.metadata.namespace.clone(), fields);
-    let source = rule
-        .status
-        .as_ref()
-        .and_then(|status| status.source.as_ref());
+    let source = rule.status.as_ref().and_then(|it| it.source.as_ref());
     let mut progress = cursor::progress(source, CURSOR_DIGEST);
     if progress.place.is_none() {
         progress.place = observations::position_of(&rule.metadata);
@@ -147,8 +138,8 @@ fn new_informer(context: &Context, rule: &RemediationRule) -> Informer {
 impl RuleLoop {
     async fn on_informer_event(&mut self, event: InformerEvent) {
         let event = observations::ignore_updates(event);
-        let jitter = rand::random();
-        self.informer.take(event, self.context.now(), jitter);
+        self.informer
+            .take(event, self.context.now(), rand::random());
         if let Some(objects) = self.informer.feed.take_batch() {
             self.status_before_batch = Some(self.status.clone());
             self.apply_to(objects).await;
@@ -184,10 +175,7 @@ impl RuleLoop {
             };
             let now = self.context.now().wall;
             let name = self.name_for(&observation);
-            if remediations
-                .iter()
-                .any(|existing| existing.metadata.name.as_ref() == Some(&name))
-            {
+            if remediations.iter().any(|it| it.name_any() == name) {
                 // By a core that has ended before it counted the remediation.
                 self.status.made += 1;
             } else if rules::has_room(&self.stored, &target, remediations.iter(), now) {
@@ -206,10 +194,10 @@ impl RuleLoop {
             return known;
         }
         let target = &self.stored.spec.target;
-        let kind_only = Wanted {
+        let kind_only = ChangeTarget {
             api_version: target.api_version.clone(),
             kind: target.kind.clone(),
-            ..Wanted::default()
+            ..ChangeTarget::default()
         };
         let remediator = remediator(&self.context, String::new());
         loop {
@@ -225,7 +213,11 @@ impl RuleLoop {
 
     /// Returns the object to change because of an Observation, if the Observation is of the rule's Ingestor, young
     /// enough, and matches the rule.
-    fn target_for(&mut self, observation: &Observation, is_cluster_wide: bool) -> Option<Wanted> {
+    fn target_for(
+        &mut self,
+        observation: &Observation,
+        is_cluster_wide: bool,
+    ) -> Option<ChangeTarget> {
         let meta = &observation.metadata;
         let observed_at = meta.creation_timestamp.as_ref()?.0;
         let rule_created_at = self.stored.metadata.creation_timestamp.as_ref()?.0;
@@ -256,26 +248,18 @@ impl RuleLoop {
 
     /// Returns the current UID of the rule's Ingestor; `None` if there is no such Ingestor.
     fn ingestor_uid(&self) -> Option<IngestorUid> {
-        let (home, name) = (
-            &self.stored.metadata.namespace,
-            &self.stored.spec.matches.ingestor,
-        );
-        let all = self.context.ingestors.all().into_iter();
-        let mut found = all.filter(|(_, one)| {
-            one.metadata.namespace == *home && one.metadata.name.as_ref() == Some(name)
-        });
-        found.next().map(|(uid, _)| uid)
+        let (rule, ingestors) = (&self.stored, self.context.ingestors.all());
+        let (uid, _) = ingestors.into_iter().find(|(_, ingestor)| {
+            ingestor.metadata.namespace == rule.metadata.namespace
+                && ingestor.metadata.name.as_ref() == Some(&rule.spec.matches.ingestor)
+        })?;
+        Some(uid)
     }
 
     async fn list_remediations(&mut self) -> Vec<ZenAgentRemediation> {
-        let namespace = self
-            .stored
-            .metadata
-            .namespace
-            .as_deref()
-            .unwrap_or_default();
+        let namespace = self.stored.namespace().unwrap_or_default();
         loop {
-            match call::list(&self.context.client, namespace).await {
+            match call::list(&self.context.client, &namespace).await {
                 Ok(all) => return all,
                 Err(failure) => Self::back_off("read remediations", &failure).await,
             }
@@ -284,20 +268,18 @@ impl RuleLoop {
 
     async fn back_off(what: &str, failure: &Failure) {
         debug!(%failure, "a rule can't {what}; it is tried again");
-        tokio::time::sleep(StepError::retry_delay(failure)).await;
+        tokio::time::sleep(retry_delay(failure)).await;
     }
 
     /// Returns the name of the remediation that follows from an Observation.
     fn name_for(&self, observation: &Observation) -> String {
-        let meta = &self.stored.metadata;
         let rule = Identity {
-            uid: meta.uid.clone().unwrap_or_default(),
-            name: meta.name.clone().unwrap_or_default(),
+            uid: self.stored.uid().unwrap_or_default(),
+            name: self.stored.name_any(),
             namespace: String::new(),
             namespace_uid: String::new(),
         };
-        let uid = observation.metadata.uid.as_deref().unwrap_or_default();
-        names::event(&rule, uid, 0)
+        names::event(&rule, &observation.uid().unwrap_or_default(), 0)
     }
 
     /// Creates the remediation, unless it exists already.
@@ -305,17 +287,14 @@ impl RuleLoop {
         &mut self,
         name: String,
         observation: &Observation,
-        target: Wanted,
+        target: ChangeTarget,
     ) -> Option<ZenAgentRemediation> {
         let meta = &self.stored.metadata;
         let remediation = rules::remediation(&name, &self.stored, target, &observation.spec);
         let path = ZenAgentRemediation::url_path(&(), meta.namespace.as_deref());
-        let call = Call::new(
-            Verb::Create,
-            format!("remediation {name}"),
-            format!("{path}?fieldManager={FIELD_MANAGER}"),
-        )
-        .with(serde_json::to_vec(&remediation).unwrap_or_default());
+        let uri = format!("{path}?fieldManager={FIELD_MANAGER}");
+        let body = serde_json::to_vec(&remediation).unwrap_or_default();
+        let call = Call::new(Verb::Create, format!("remediation {name}"), uri).with(body);
         loop {
             if self.context.status_owner(&self.namespace_uid).is_none() {
                 tokio::time::sleep(POLL_EVERY).await;
@@ -341,29 +320,18 @@ impl RuleLoop {
     /// Writes the status of the `RemediationRule` if it has changed: conditions at once, and counts after a while.
     async fn write_status_if_due(&mut self) {
         let now = self.context.now();
-        let mut status = self
-            .status_before_batch
-            .as_ref()
-            .unwrap_or(&self.status)
-            .clone();
+        let counts = self.status_before_batch.as_ref().unwrap_or(&self.status);
+        let mut status = counts.clone();
         let generation = self.stored.metadata.generation;
         let (accepted, ready) = self.conditions();
         let old = self.stored.status.as_ref();
         let conditions = old.map_or(&[][..], |status| &status.conditions);
-        status.conditions = [
-            (ConditionType::Accepted, accepted),
-            (ConditionType::Ready, ready),
-        ]
-        .map(|(kind, condition)| condition.to_condition(kind, conditions, generation, now.wall))
-        .into();
+        status.conditions = accepted_and_ready(&accepted, &ready, conditions, generation, now.wall);
         status.observed_generation = generation;
-        status.source = Some(cursor::followed(
-            self.informer.feed.progress(),
-            CURSOR_DIGEST,
-        ));
+        let progress = self.informer.feed.progress();
+        status.source = Some(cursor::followed(progress, CURSOR_DIGEST));
         status.owner = old.and_then(|status| status.owner.clone());
-        let count =
-            |status: &RemediationRuleStatus| (status.made, status.passed_over, status.failed);
+        let count = |it: &RemediationRuleStatus| (it.made, it.passed_over, it.failed);
         let wait = match old {
             Some(old) if *old == status => return,
             // A message that names the last Observation doesn't count.
@@ -384,35 +352,33 @@ impl RuleLoop {
         }
     }
 
+    /// Returns the rule's conditions `Accepted` and `Ready`.
     fn conditions(&self) -> (ConditionState, ConditionState) {
         let ingestor = &self.stored.spec.matches.ingestor;
         let accepted = match &self.compiled {
-            Err(why) => ConditionState::new(false, "InvalidExpression", why.as_str()),
+            Err(why) => ConditionState::not_ok("InvalidExpression", why.as_str()),
             Ok(_) if self.ingestor_uid().is_none() => {
                 let why = format!("there is no Ingestor {ingestor} in this namespace");
-                ConditionState::new(false, "IngestorMissing", why)
+                ConditionState::not_ok("IngestorMissing", why)
             }
-            Ok(_) => ConditionState::new(true, "AsExpected", "the spec is in force"),
+            Ok(_) => ConditionState::ok("AsExpected", "the spec is in force"),
         };
-        let ready = match (
-            self.informer.feed.standing(),
-            &self.job_blocker,
-            &self.last_failure,
-        ) {
+        let feed_state = self.informer.feed.standing();
+        let ready = match (feed_state, &self.job_blocker, &self.last_failure) {
             _ if accepted.is_true == Some(false) => accepted.clone(),
             (FeedState::Stands(Trouble::Forbidden(verb)), ..) => {
                 let why = format!("cores may not {verb} Observations: apply deploy/rbac/core.yaml");
-                ConditionState::new(false, "Forbidden", why)
+                ConditionState::not_ok("Forbidden", why)
             }
             (FeedState::Stands(Trouble::Lost(why) | Trouble::Refused(why)), ..) => {
                 let why = format!("the API server returns no Observations: {why}");
-                ConditionState::new(false, "SourceUnavailable", why)
+                ConditionState::not_ok("SourceUnavailable", why)
             }
-            (_, Some(waits), _) => waits.clone(),
-            (_, _, Some(why)) => ConditionState::new(true, "ExpressionErrors", why.as_str()),
+            (_, Some(blocker), _) => blocker.clone(),
+            (_, _, Some(why)) => ConditionState::ok("ExpressionErrors", why.as_str()),
             _ => {
                 let why = format!("it looks at the Observations of Ingestor {ingestor}");
-                ConditionState::new(true, "AsExpected", why)
+                ConditionState::ok("AsExpected", why)
             }
         };
         (accepted, ready)
@@ -421,8 +387,7 @@ impl RuleLoop {
 
 /// Returns whether two lists of conditions have the same statuses and reasons.
 fn have_same_reasons(old: &[Condition], new: &[Condition]) -> bool {
-    let status_and_reason = |one: &Condition| (one.status.clone(), one.reason.clone());
-    old.iter()
-        .map(status_and_reason)
-        .eq(new.iter().map(status_and_reason))
+    let status_and_reason = |it: &Condition| (it.status.clone(), it.reason.clone());
+    let old = old.iter().map(status_and_reason);
+    old.eq(new.iter().map(status_and_reason))
 }

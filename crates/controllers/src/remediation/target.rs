@@ -1,14 +1,13 @@
-//! Plans what a remediation would change in its target, and decides how the remediation continues after the API
-//! server has refused a call.
+//! Plans what a remediation would change in its target, and decides how it continues after a refused call.
 
 use std::time::Duration;
 
 use kube::{Client, core::ObjectMeta};
 use serde_json::Value;
 
-use super::namespace::NamespaceRemediations;
+use super::namespace::StepRunner;
 use crate::{conditions::created_at, rights};
-use api::{ZenAgentRemediation, remediation::FieldChange};
+use api::remediation::FieldChange;
 use ops::kube::{
     failure::Failure,
     fence::{self, Approvals},
@@ -25,7 +24,7 @@ const CONFLICT_RETRY: Duration = Duration::from_millis(50);
 /// Reason why a step of a remediation can't be made.
 #[derive(Debug)]
 pub(super) enum StepError {
-    /// This step of the remediation, such as the change of its target, will never be possible.
+    /// The step will never be possible.
     Permanent(Refusal),
     /// The remediation can't go on before somebody has done something, such as grant a right.
     Blocked(Refusal),
@@ -46,53 +45,35 @@ pub(super) struct Plan {
     pub(super) digest: String,
 }
 
-impl NamespaceRemediations {
-    /// Plans the remediation's change of its target, and tests it by a dry run of the API server.
-    pub(super) async fn plan_change(
-        &self,
-        remediation: &ZenAgentRemediation,
-    ) -> Result<Plan, StepError> {
-        if let Some(Err(error)) = remediation.spec.verify.as_ref().map(verify::compile) {
+impl StepRunner<'_> {
+    /// Computes what the remediation would change in its target's current state. It changes nothing.
+    pub(super) async fn plan_change(&self) -> Result<Plan, StepError> {
+        let spec = &self.remediation.spec;
+        if let Some(Err(error)) = spec.verify.as_ref().map(verify::compile) {
             let why = format!("spec.verify.expression: {error}");
-            return Err(StepError::Permanent(Refusal::new("InvalidExpression", why)));
+            return Err(StepError::permanent("InvalidExpression", why));
         }
-        let patch = plan::patch(remediation).map_err(StepError::Permanent)?;
-        let target_ref = self.find_target(remediation).await?;
-        let object = self.read_target(remediation, &target_ref).await?;
-        let Some(object) = object else {
-            let status = remediation.status.as_ref();
-            let is_known = status.is_some_and(|status| status.target_uid.is_some());
-            let how = if is_known {
-                "is gone, or was made anew"
-            } else {
-                "doesn't exist"
+        let patch = plan::patch(self.remediation).map_err(StepError::Permanent)?;
+        let target_ref = self.find_target().await?;
+        let Some(object) = self.read_target(&target_ref).await? else {
+            let why = match self.stored_status().target_uid {
+                Some(_) => format!("{} is gone, or was made anew", target_ref.title),
+                None => format!("{} doesn't exist", target_ref.title),
             };
-            let why = format!("{} {how}", target_ref.title);
-            return Err(StepError::Permanent(Refusal::new("TargetGone", why)));
+            return Err(StepError::permanent("TargetGone", why));
         };
-        if remediation.spec.action.restart.is_some() {
+        if spec.action.restart.is_some() {
             plan::check_restartable(&object, &target_ref.title).map_err(StepError::Permanent)?;
         }
-        let uid = uid_of(&object);
-        let changes = if let Some(patch) = &patch {
-            let trial = plan::with_precondition_and_mark(patch.clone(), &object, "");
-            let after = self.remediator.patch(&target_ref, &trial, true).await;
-            let after = after
-                .map_err(|failure| self.classify_failure(failure, remediation, &target_ref))?;
-            plan::changes(patch, &object, &after).map_err(StepError::Permanent)?
-        } else {
-            let tried = self.remediator.delete(&target_ref, uid, true).await;
-            tried.map_err(|failure| self.classify_failure(failure, remediation, &target_ref))?;
-            Vec::new()
-        };
-        // Nobody can approve without the policy.
+        let changes = self.dry_run(&target_ref, &object, patch.as_ref()).await?;
+        // The admission policy gives the digest its secret key. Without the policy, nobody can approve anyway.
         let approvals = fence::approvals(&self.context.client).await;
         let key = match approvals.map_err(StepError::Transient)? {
             Approvals::CheckedSince { policy, .. } => Some(policy),
             Approvals::Unchecked => None,
         };
         Ok(Plan {
-            digest: plan::digest(key.as_deref(), uid, &remediation.spec.action, &changes),
+            digest: plan::digest(key.as_deref(), uid_of(&object), &spec.action, &changes),
             target_ref,
             object,
             patch,
@@ -100,110 +81,92 @@ impl NamespaceRemediations {
         })
     }
 
-    pub(super) async fn find_target(
+    /// Lets the API server try the patch of `object`, or without one its deletion. Returns the values that change.
+    async fn dry_run(
         &self,
-        remediation: &ZenAgentRemediation,
-    ) -> Result<Found, StepError> {
-        let target = &remediation.spec.target;
-        let target_ref = self
-            .remediator
-            .find(target)
-            .await
-            .map_err(StepError::Transient)?;
-        target_ref.ok_or_else(|| {
-            let why = format!(
-                "the API server has no kind {} in {}",
-                target.kind, target.api_version
-            );
-            StepError::Permanent(Refusal::new("KindMissing", why))
+        target: &Found,
+        object: &Value,
+        patch: Option<&Value>,
+    ) -> Result<Vec<FieldChange>, StepError> {
+        let (dry_run, uid) = (true, uid_of(object));
+        let classify = |failure| self.classify_failure(failure, target);
+        let Some(patch) = patch else {
+            let deleted = self.remediator.delete(target, uid, dry_run).await;
+            return deleted.map(|()| Vec::new()).map_err(classify);
+        };
+        let trial = plan::with_precondition_and_mark(patch.clone(), object, "");
+        let patched = self.remediator.patch(target, &trial, dry_run).await;
+        plan::changes(patch, object, &patched.map_err(classify)?).map_err(StepError::Permanent)
+    }
+
+    /// Looks up the target's kind in the API server's discovery, which gives the target's URL.
+    pub(super) async fn find_target(&self) -> Result<Found, StepError> {
+        let target = &self.remediation.spec.target;
+        let found = self.remediator.find(target).await;
+        found.map_err(StepError::Transient)?.ok_or_else(|| {
+            let (kind, version) = (&target.kind, &target.api_version);
+            let why = format!("the API server has no kind {kind} in {version}");
+            StepError::permanent("KindMissing", why)
         })
     }
 
     /// Reads the remediation's target; `None`: it is gone, or another object has its name.
-    pub(super) async fn read_target(
-        &self,
-        remediation: &ZenAgentRemediation,
-        target_ref: &Found,
-    ) -> Result<Option<Value>, StepError> {
-        let planned_uid = remediation
-            .status
-            .as_ref()
-            .and_then(|it| it.target_uid.as_deref());
-        match self.remediator.read(target_ref).await {
-            Ok(object) => Ok(Some(object)
-                .filter(|it| planned_uid.is_none_or(|planned_uid| planned_uid == uid_of(it)))),
+    pub(super) async fn read_target(&self, target: &Found) -> Result<Option<Value>, StepError> {
+        let planned_uid = self.stored_status().target_uid;
+        match self.remediator.read(target).await {
+            Ok(object) if planned_uid.is_some_and(|uid| uid != uid_of(&object)) => Ok(None),
+            Ok(object) => Ok(Some(object)),
             Err(failure) if failure.cause.code() == Some(404) => Ok(None),
-            Err(failure) => Err(self.classify_failure(failure, remediation, target_ref)),
+            Err(failure) => Err(self.classify_failure(failure, target)),
         }
     }
 
     /// Returns how the remediation goes on after the API server has refused to read or change its target.
-    pub(super) fn classify_failure(
-        &self,
-        failure: Failure,
-        remediation: &ZenAgentRemediation,
-        target_ref: &Found,
-    ) -> StepError {
-        if let Some(refusal) = missing_right(&failure, || {
-            self.missing_rights_yaml(&failure, remediation, target_ref)
-        }) {
+    pub(super) fn classify_failure(&self, failure: Failure, target: &Found) -> StepError {
+        if let Some(refusal) = missing_right(&failure, || self.grant_yaml(&failure, target)) {
             return StepError::Blocked(refusal);
         }
         match failure.cause.code() {
             Some(400 | 403 | 404 | 405 | 413 | 415 | 422) => {
-                StepError::Permanent(Refusal::new("Refused", failure.to_string()))
+                StepError::permanent("Refused", failure.to_string())
             }
             _ => StepError::Transient(failure),
         }
     }
 
-    fn missing_rights_yaml(
-        &self,
-        failure: &Failure,
-        remediation: &ZenAgentRemediation,
-        target_ref: &Found,
-    ) -> String {
-        let Found {
-            group,
-            resource,
-            namespace,
-            ..
-        } = target_ref;
-        let verb = failure.verb;
-        let own_namespace = &self.namespace;
-        let write_verb = if remediation.spec.action.delete.is_some() {
-            "delete"
-        } else {
-            "patch"
-        };
-        let quoted = if group.is_empty() { "\"\"" } else { group };
+    /// Returns the RBAC objects that allow the remediation to read and change its target.
+    fn grant_yaml(&self, failure: &Failure, target: &Found) -> String {
+        let (group, resource) = (&target.group, &target.resource);
+        let is_deletion = self.remediation.spec.action.delete.is_some();
+        let write_verb = if is_deletion { "delete" } else { "patch" };
         let kind = format!("{resource}.{group}");
         let kind = kind.trim_end_matches('.');
-        let rules = format!(
-            "  - {{ apiGroups: [{quoted}], resources: [{resource}], verbs: [get, {write_verb}] }}\n"
-        );
-        let scope = match namespace {
+        let scope = match &target.namespace {
             Some(namespace) => format!("in namespace {namespace}"),
             None => "in the cluster".to_owned(),
         };
         rights::grant_yaml(
-            &format!("{verb} {kind} {scope}"),
-            (own_namespace, ACCOUNT, self.context.core_account()),
+            &format!("{} {kind} {scope}", failure.verb),
+            (self.namespace, ACCOUNT, self.context.core_account()),
             &format!("{ACCOUNT}-{write_verb}-{kind}"),
-            namespace.as_deref(),
-            &rules,
+            target.namespace.as_deref(),
+            &rights::rule_yaml(group, resource, &format!("get, {write_verb}")),
         )
     }
 }
 
 impl StepError {
-    /// Returns how long a remediation waits after a call that may succeed later.
-    pub(super) fn retry_delay(failure: &Failure) -> Duration {
-        if failure.cause.code() == Some(409) {
-            CONFLICT_RETRY
-        } else {
-            failure.cause.retry_after().unwrap_or(DEFAULT_RETRY)
-        }
+    pub(super) fn permanent(reason: &'static str, message: impl Into<String>) -> Self {
+        Self::Permanent(Refusal::new(reason, message))
+    }
+}
+
+/// Returns how long to wait after a call that may succeed later.
+pub(super) fn retry_delay(failure: &Failure) -> Duration {
+    if failure.cause.code() == Some(409) {
+        CONFLICT_RETRY
+    } else {
+        failure.cause.retry_after().unwrap_or(DEFAULT_RETRY)
     }
 }
 
@@ -230,10 +193,10 @@ pub(super) async fn require_approval_policy(
     let created = created_at(meta);
     match fence::approvals(client).await {
         Ok(Approvals::CheckedSince { since, .. }) if created >= since => Ok(()),
-        Ok(Approvals::CheckedSince { .. }) => Err(StepError::Permanent(Refusal::new(
+        Ok(Approvals::CheckedSince { .. }) => Err(StepError::permanent(
             "OlderThanPolicy",
             "it was created before the admission policy zen-fabric-approval was in force, so that anybody could approve it: create it again",
-        ))),
+        )),
         Ok(Approvals::Unchecked) => Err(StepError::Blocked(Refusal::new(
             "PolicyMissing",
             "nothing checks who approves: apply deploy/admission/approval.yaml, and create this again ten seconds later",
@@ -242,7 +205,6 @@ pub(super) async fn require_approval_policy(
     }
 }
 
-/// Returns the UID of an object that was read.
 pub(super) fn uid_of(object: &Value) -> &str {
     let uid = object.pointer("/metadata/uid").and_then(Value::as_str);
     uid.unwrap_or_default()

@@ -237,29 +237,20 @@ pub fn followed(progress: &Progress, digest: &str) -> Followed {
         version: text(version),
         time: progress.time.map(|at| time(at).to_string()),
         list,
-        lines: None,
-        log: None,
         seen: saturating_i64(progress.told),
         gaps: saturating_i64(progress.gaps),
         last_gap: progress.gap.as_ref().map(gap_to_status),
-        behind_since: None,
+        ..Followed::default()
     }
 }
 
 /// Returns whether an Ingestor's status (`stored`) has the reading position in its objects or logs from `reported`.
 #[must_use]
 pub fn is_kept(reported: &Followed, stored: Option<&Followed>) -> bool {
-    let position = |followed: &Followed| {
-        let Followed {
-            of,
-            version,
-            list,
-            lines,
-            ..
-        } = followed.clone();
-        (of, version, list, lines)
-    };
-    stored.is_some_and(|stored| position(stored) == position(reported))
+    stored.is_some_and(|stored| {
+        (&stored.of, &stored.version) == (&reported.of, &reported.version)
+            && (&stored.list, &stored.lines) == (&reported.list, &reported.lines)
+    })
 }
 
 #[cfg(test)]
@@ -314,31 +305,23 @@ mod tests {
 
     #[test]
     fn line_cursor_round_trips() {
-        let container = Container {
+        let container = |name: &str| Container {
             pod: "u".into(),
-            name: "a".into(),
+            name: name.into(),
         };
-        let mark = Mark {
-            nanos: 1_767_225_600_123_456_789,
-            number: 3,
-        };
-        let other = Container {
-            name: "b".into(),
-            ..container.clone()
-        };
+        let (nanos, number) = (1_767_225_600_123_456_789, 3);
+        let mark = Mark { nanos, number };
         let lines = Lines {
-            last: [(container, Last { restarts: 2, mark })].into(),
-            ended: [(other, 1)].into(),
+            last: [(container("a"), Last { restarts: 2, mark })].into(),
+            ended: [(container("b"), 1)].into(),
             told: 9,
             ..beginning(Millis(1_767_225_600_999))
         };
         let stored = followed_lines(&lines, "a");
         assert_eq!(super::lines(Some(&stored), "a"), Some(lines));
         assert_eq!(super::lines(Some(&stored), "b"), None);
-        assert!(!is_kept(
-            &stored,
-            Some(&followed_lines(&beginning(Millis(0)), "a"))
-        ));
+        let empty = followed_lines(&beginning(Millis(0)), "a");
+        assert!(!is_kept(&stored, Some(&empty)));
     }
 
     #[test]

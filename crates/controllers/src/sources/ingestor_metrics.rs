@@ -20,7 +20,7 @@ use super::metrics::label;
 use base::{IngestorUid, Millis, time::Clock};
 use ops::metrics::INGESTOR;
 
-/// Maximum number of Ingestors that the metrics about followed objects and logs name, to limit their time series.
+/// Maximum number of Ingestors that the metrics name, to limit their time series.
 const MAX_LABELLED: usize = 100;
 
 /// Metrics about the objects or logs that one Ingestor follows.
@@ -36,8 +36,8 @@ pub(super) struct SourceGauges {
 }
 
 impl SourceGauges {
-    /// Returns a key for sorting the Ingestors that follow objects or logs: first those that are late for longest,
-    /// then those that missed changes most recently, then those with the most changes or log lines.
+    /// Returns a key for sorting: first the sources that are behind for longest, then those that missed changes most
+    /// recently, then those with the most changes or log lines.
     fn rank(&self) -> impl Ord + use<> {
         // Gaps of replaced versions don't count: the newest version of each object was told.
         let missed = self.missed.iter();
@@ -52,7 +52,6 @@ impl SourceGauges {
 pub(super) struct IngestorMetrics {
     gauges: Arc<Mutex<HashMap<IngestorUid, SourceGauges>>>,
     clock: Arc<dyn Clock>,
-    /// Names, help texts and labels of the metrics about followed objects and logs.
     descriptions: Arc<Series>,
 }
 
@@ -66,45 +65,29 @@ struct Series {
 impl Series {
     fn new() -> prometheus::Result<Self> {
         let labels = ["namespace", INGESTOR];
+        let help = "Versions of objects, or lines, that a source has seen.";
+        let seen = Opts::new("source_seen_total", help);
+        let help = "For how long a source hasn't followed every change; 0 if it does.";
+        let behind = Opts::new("source_behind_seconds", help);
+        let help = "When a source may last have missed something, by what was missed.";
+        let missed = Opts::new("source_missed_timestamp_seconds", help);
         Ok(Self {
-            seen: IntCounterVec::new(
-                Opts::new(
-                    "source_seen_total",
-                    "Versions of objects, or lines, that a source has seen.",
-                ),
-                &labels,
-            )?,
-            behind: GaugeVec::new(
-                Opts::new(
-                    "source_behind_seconds",
-                    "For how long a source hasn't followed every change; 0 if it does.",
-                ),
-                &labels,
-            )?,
-            missed: IntGaugeVec::new(
-                Opts::new(
-                    "source_missed_timestamp_seconds",
-                    "When a source may last have missed something, by what was missed.",
-                ),
-                &["namespace", INGESTOR, "missed"],
-            )?,
+            seen: IntCounterVec::new(seen, &labels)?,
+            behind: GaugeVec::new(behind, &labels)?,
+            missed: IntGaugeVec::new(missed, &["namespace", INGESTOR, "missed"])?,
         })
     }
 
     fn set(&self, gauges: &SourceGauges, now: Instant) {
         let labels: [&str; 2] = [&gauges.namespace, &gauges.ingestor];
         self.seen.with_label_values(&labels).inc_by(gauges.seen);
-        let behind = gauges
-            .behind_since
-            .map(|since| now.saturating_duration_since(since));
-        let behind = behind.unwrap_or_default().as_secs_f64();
-        self.behind.with_label_values(&labels).set(behind);
+        let behind = now.saturating_duration_since(gauges.behind_since.unwrap_or(now));
+        let gauge = self.behind.with_label_values(&labels);
+        gauge.set(behind.as_secs_f64());
         for (missed, at) in &gauges.missed {
-            let [namespace, ingestor] = labels;
-            let missed = self
-                .missed
-                .with_label_values(&[namespace, ingestor, label(*missed)]);
-            missed.set(at.0.div_euclid(1_000));
+            let labels = [&gauges.namespace, &gauges.ingestor, label(*missed)];
+            let gauge = self.missed.with_label_values(&labels);
+            gauge.set(at.0.div_euclid(1_000));
         }
     }
 
@@ -122,7 +105,7 @@ impl IngestorMetrics {
         })
     }
 
-    /// Stores the values of the metrics about an Ingestor's objects or logs; `None`: this core has stopped them.
+    /// Stores the values of a source's metrics; `None`: this core has stopped it.
     pub(super) fn set(&self, uid: &IngestorUid, gauges: Option<SourceGauges>) {
         match gauges {
             Some(gauges) => drop(self.gauges.lock().insert(uid.clone(), gauges)),
@@ -156,7 +139,7 @@ impl Collector for IngestorMetrics {
 mod tests {
     use std::time::Duration;
 
-    use prometheus::{Registry, TextEncoder};
+    use prometheus::Registry;
 
     use super::*;
     use base::testing::clock::ManualClock;
@@ -175,46 +158,27 @@ mod tests {
         };
         let uid = |number: u64| IngestorUid(number.to_string().into());
         for number in 0..300 {
-            by_ingestor.set(&uid(number), Some(source(number)));
-        }
-        let behind = SourceGauges {
-            behind_since: Some(clock.instant()),
-            ..source(7)
-        };
-        let missed = [
-            (Missed::Lines, Millis(9_500)),
-            (Missed::Replaced, Millis(1)),
-        ];
-        let missed = SourceGauges {
-            missed: missed.into(),
-            ..source(8)
-        };
-        let replaced = SourceGauges {
-            missed: [(Missed::Replaced, Millis(1))].into(),
-            ..source(9)
-        };
-        for (number, gauges) in [(7, behind), (8, missed), (9, replaced)] {
+            let mut gauges = source(number);
+            let replaced = (Missed::Replaced, Millis(1));
+            match number {
+                7 => gauges.behind_since = Some(clock.instant()),
+                8 => gauges.missed = [(Missed::Lines, Millis(9_500)), replaced].into(),
+                9 => gauges.missed = [replaced].into(),
+                _ => {}
+            }
             by_ingestor.set(&uid(number), Some(gauges));
         }
         by_ingestor.set(&uid(299), None);
         clock.advance(Duration::from_secs(60));
-        let text = TextEncoder::new()
-            .encode_to_string(&registry.gather())
-            .unwrap();
+        let text = String::from_utf8(ops::metrics::text(&registry).unwrap()).unwrap();
         let has_line = |line: &str| text.lines().any(|one| one == line);
         let labels = |number: u64| format!(r#"{{ingestor="source-{number}",namespace="team"}}"#);
-        assert!(
-            has_line(&format!("source_behind_seconds{} 60", labels(7))),
-            "{text}"
-        );
+        assert!(has_line(&format!("source_behind_seconds{} 60", labels(7))));
         assert!(has_line(&format!("source_behind_seconds{} 0", labels(8))));
         assert!(has_line(&format!("source_seen_total{} 298", labels(298))));
         let lines = r#"{ingestor="source-8",missed="lines",namespace="team"} 9"#;
         assert!(has_line(&format!("source_missed_timestamp_seconds{lines}")));
         assert!(!text.contains(r#""source-9""#) && !text.contains(r#""source-299""#));
-        let seen = text
-            .lines()
-            .filter(|line| line.starts_with("source_seen_total{"));
-        assert_eq!(seen.count(), MAX_LABELLED);
+        assert_eq!(text.matches("\nsource_seen_total{").count(), MAX_LABELLED);
     }
 }

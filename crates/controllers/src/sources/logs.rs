@@ -12,14 +12,12 @@ use super::cursor;
 use ops::kube::lines::{self, Lines};
 use resources::logs::Logs as Reader;
 
+type NextLine = Result<Option<BytesMut>, lines::Error>;
+
 /// Result of opening, reading or checking the log of a container.
 pub(super) enum LogEvent {
     Opened(Container, Result<Lines<Body>, Unread>),
-    Line(
-        Container,
-        Lines<Body>,
-        Result<Option<BytesMut>, lines::Error>,
-    ),
+    Line(Container, Lines<Body>, NextLine),
     Probed(Result<(), Unread>),
 }
 

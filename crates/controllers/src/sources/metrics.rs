@@ -69,9 +69,8 @@ impl Metrics {
                 APPEND_BUCKETS,
             )?,
         };
-        for outcome in ["accepted", "known", "too_large"] {
-            metrics.events.with_label_values(&[outcome]);
-        }
+        // So that the series exist from the start.
+        metrics.count_events(BatchCounts::default());
         for missed in [
             Missed::Replaced,
             Missed::Restored,
@@ -88,6 +87,11 @@ impl Metrics {
     /// Counts events that a journal has stored, made of changed objects or log lines. `latency` is the time since the
     /// first of these changes was read from the API server.
     pub fn taken(&self, counts: BatchCounts, latency: Duration) {
+        self.count_events(counts);
+        self.append_seconds.observe(latency.as_secs_f64());
+    }
+
+    fn count_events(&self, counts: BatchCounts) {
         for (outcome, count) in [
             ("accepted", counts.accepted),
             ("known", counts.known),
@@ -95,7 +99,6 @@ impl Metrics {
         ] {
             self.events.with_label_values(&[outcome]).inc_by(count);
         }
-        self.append_seconds.observe(latency.as_secs_f64());
     }
 
     /// Counts a gap, which is a period in which a source may have missed changes.

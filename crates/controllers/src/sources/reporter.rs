@@ -27,16 +27,22 @@ pub(super) enum SourceProgress<'a> {
     Lines(&'a Lines),
 }
 
+/// A look at the source's progress: when, how many events it had sent by then, and to which journal.
+#[derive(Clone, Copy)]
+struct Check {
+    at: Instant,
+    events_sent: u64,
+    log: Option<LogId>,
+}
+
 pub(super) struct Reporter {
     sources: Arc<Sources>,
     uid: IngestorUid,
     /// Digest of the fields in the Ingestor's spec that say which objects or logs it follows.
     digest: String,
     published: Option<SourceState>,
-    /// When the last report for the Ingestor's status was made.
     published_at: Instant,
-    /// Last check of the source's progress: when, how many events it had sent by then, and to which journal.
-    last_check: Option<(Instant, u64, Option<LogId>)>,
+    last_check: Option<Check>,
     /// True if events were sent to a journal since the reading position for the status was last updated.
     has_unreported_events: bool,
     /// Since when the source hasn't followed every change; `None`: it follows all.
@@ -74,8 +80,7 @@ impl SourceProgress<'_> {
 }
 
 impl Reporter {
-    /// Creates the part that reports for the status and metrics how an Ingestor's objects or logs are followed.
-    /// `gaps` is how many periods with missed changes the status counts already, and `gap` is the last one.
+    /// Creates the reporter of a source. `gaps` is how many gaps the status counts already, and `gap` the last one.
     pub(super) fn new(
         sources: Arc<Sources>,
         uid: &IngestorUid,
@@ -108,22 +113,19 @@ impl Reporter {
         }
     }
 
-    /// Returns when to call [`Reporter::report`], which reports how far objects or logs were read, at the latest.
+    /// Returns when to call [`Reporter::report`] at the latest.
     pub(super) fn next_wakeup(&self) -> Option<Instant> {
         let behind = self.behind_since.filter(|_| !self.counts_as_behind);
         let behind = behind.map(|(since, _)| since + BEHIND_AFTER);
         let last_check = self.last_check.filter(|_| self.has_unreported_events);
-        let report_at = last_check.map(|(at, ..)| at + REPORT_EVERY);
+        let report_at = last_check.map(|check| check.at + REPORT_EVERY);
         behind.into_iter().chain(report_at).min()
     }
 
     /// Returns whether the Ingestor's status (`stored`) says how far its objects or logs were read by now.
     pub(super) fn is_stored(&self, stored: Option<&Followed>) -> bool {
-        let published = self
-            .published
-            .as_ref()
-            .filter(|_| !self.has_unreported_events);
-        published.is_some_and(|published| cursor::is_kept(&published.followed, stored))
+        let is_in_status = |state: &SourceState| cursor::is_kept(&state.followed, stored);
+        !self.has_unreported_events && self.published.as_ref().is_some_and(is_in_status)
     }
 
     /// Returns since when changes are read late, if that has lasted for at least `BEHIND_AFTER`.
@@ -133,10 +135,8 @@ impl Reporter {
             return None;
         }
         let wall = self.inherited_behind_since.take().unwrap_or(now.wall);
-        let since = *self
-            .behind_since
-            .get_or_insert_with(|| (instant_of(now, wall), wall));
-        let (since, wall) = since;
+        let begin = || (instant_of(now, wall), wall);
+        let (since, wall) = *self.behind_since.get_or_insert_with(begin);
         let duration = now.instant.saturating_duration_since(since);
         (duration >= BEHIND_AFTER).then(|| time(wall).to_string())
     }
@@ -152,26 +152,23 @@ impl Reporter {
         self.gaps = gaps;
     }
 
-    /// Reports for the Ingestor's status whether its objects or logs can be followed (`feed_state`), and how far they
-    /// were read (`progress`). If only `progress` has changed, without an event, there is a report every [`IDLE_EVERY`].
+    /// Reports the source's state and progress for the Ingestor's status. If only `progress` has changed, without an
+    /// event, there is a report every [`IDLE_EVERY`].
     pub(super) fn report(
         &mut self,
         now: Now,
-        feed_state: FeedState,
+        mut feed_state: FeedState,
         progress: SourceProgress<'_>,
         log: Option<LogId>,
     ) {
-        let is_starting = feed_state == FeedState::Begins;
-        if is_starting && self.published.is_none() {
-            // The status keeps what it says.
-            return;
+        if feed_state == FeedState::Begins {
+            if self.published.is_none() {
+                // The status keeps what it says.
+                return;
+            }
+            // A source of lines begins to list its Pods anew when nobody can say which have gone.
+            feed_state = FeedState::CatchesUp;
         }
-        // One of lines begins to list its Pods anew when nobody can say which have gone.
-        let feed_state = if is_starting {
-            FeedState::CatchesUp
-        } else {
-            feed_state
-        };
         let behind_since = self.update_behind(&feed_state, now);
         let is_behind = behind_since.is_some();
         let was_behind = std::mem::replace(&mut self.counts_as_behind, is_behind);
@@ -183,14 +180,19 @@ impl Reporter {
         let published_state = self.published.as_ref().map(|published| &published.standing);
         if !is_urgent
             && published_state == Some(&feed_state)
-            && let Some((at, seen, to)) = self.last_check
-            && to == log
-            && now.instant.saturating_duration_since(at) < REPORT_EVERY
+            && let Some(check) = self.last_check
+            && check.log == log
+            && now.instant.saturating_duration_since(check.at) < REPORT_EVERY
         {
-            self.has_unreported_events = seen != progress.events_sent();
+            self.has_unreported_events = check.events_sent != progress.events_sent();
             return;
         }
-        self.last_check = Some((now.instant, progress.events_sent(), log));
+        let (at, events_sent) = (now.instant, progress.events_sent());
+        self.last_check = Some(Check {
+            at,
+            events_sent,
+            log,
+        });
         self.has_unreported_events = false;
         self.count_gaps(progress.gaps());
         let followed = Followed {
@@ -198,15 +200,11 @@ impl Reporter {
             behind_since,
             ..progress.followed(&self.digest)
         };
-        self.publish_if_changed(
-            now.instant,
-            SourceState {
-                followed,
-                standing: feed_state,
-            },
-        );
+        let standing = feed_state;
+        self.publish_if_changed(now.instant, SourceState { followed, standing });
     }
 
+    /// Publishes a state that has changed. A new position alone counts as a change only every [`IDLE_EVERY`].
     fn publish_if_changed(&mut self, now: Instant, mut state: SourceState) {
         if let Some(published) = &self.published {
             let idle = Followed {
@@ -223,14 +221,11 @@ impl Reporter {
             }
         }
         self.published_at = now;
-        self.gauges.seen = self.last_check.map_or(0, |(_, seen, _)| seen);
-        self.gauges.behind_since = self
-            .behind_since
-            .filter(|_| self.counts_as_behind)
-            .map(|it| it.0);
-        let gauges = self.gauges.clone();
-        self.sources
-            .publish(&self.uid, state.clone(), gauges, &self.stop);
+        self.gauges.seen = self.last_check.map_or(0, |check| check.events_sent);
+        let behind_since = self.behind_since.filter(|_| self.counts_as_behind);
+        self.gauges.behind_since = behind_since.map(|(since, _)| since);
+        let (sources, gauges) = (&self.sources, self.gauges.clone());
+        sources.publish(&self.uid, state.clone(), gauges, &self.stop);
         self.published = Some(state);
     }
 }

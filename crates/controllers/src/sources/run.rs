@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     Context, Gateway,
-    gateway_choice::{self, GatewayChoice},
+    gateway_choice::{self, GatewayChoice, line_event, object_event},
 };
 use api::{Ingestor, ingestor::Inside};
 use base::{
@@ -99,16 +99,10 @@ impl Source {
         };
         let selection = selector(source, namespace);
         let now = context.clock.instant();
+        let spec = (ingestor, digest);
         Some(Self {
             has_stored_cursor,
-            reporter: Reporter::new(
-                Arc::clone(&sources),
-                &uid,
-                (ingestor, digest),
-                gaps,
-                now,
-                stop,
-            ),
+            reporter: Reporter::new(Arc::clone(&sources), &uid, spec, gaps, now, stop),
             informer: Informer::new(feed, Objects::new(client, selection, users)),
             logs,
             gateway_choice: GatewayChoice::new(uid.clone(), cursor::stored_log(stored)),
@@ -156,8 +150,6 @@ impl Source {
         }
     }
 
-    // === the API server ===
-
     fn on_informer_event(&mut self, event: InformerEvent) {
         if let InformerEvent::Answer(Answer::Listed(..) | Answer::ListedBefore(..)) = event {
             self.sources.metrics.lists.inc();
@@ -173,15 +165,13 @@ impl Source {
         }
     }
 
-    // === the journal ===
-
     /// Notes the time if changes from the API server now begin to wait for a journal.
     fn note_buffered_changes(&mut self, now: Instant) {
-        let logs = self.logs.as_ref();
-        if logs.map_or_else(
-            || self.informer.feed.has_objects(),
-            |logs| logs.tails.has_lines(),
-        ) {
+        let has_changes = match &self.logs {
+            Some(logs) => logs.tails.has_lines(),
+            None => self.informer.feed.has_objects(),
+        };
+        if has_changes {
             self.buffered_since.get_or_insert(now);
         }
     }
@@ -191,18 +181,10 @@ impl Source {
         let uid = &self.uid;
         if let Some(logs) = &mut self.logs {
             let lines = logs.tails.take_batch()?.into_iter();
-            return Some(
-                lines
-                    .map(|line| gateway_choice::line_event(uid, line))
-                    .collect(),
-            );
+            return Some(lines.map(|line| line_event(uid, line)).collect());
         }
         let objects = self.informer.feed.take_batch()?.into_iter();
-        Some(
-            objects
-                .map(|object| gateway_choice::object_event(uid, object))
-                .collect(),
-        )
+        Some(objects.map(|object| object_event(uid, object)).collect())
     }
 
     /// Sends the next changes as events to a gateway's journal, if one takes them and this core may write now.
@@ -217,7 +199,7 @@ impl Source {
         let Some((events, since)) = self.waiting_batch.take() else {
             return;
         };
-        let trouble = match self.choose_gateway() {
+        match self.choose_gateway() {
             Ok(gateway) => {
                 let (context, uid) = (Arc::clone(&self.context), self.uid.clone());
                 let appending = async move {
@@ -225,14 +207,11 @@ impl Source {
                     (gateway.log(), result)
                 };
                 self.appending = Some(appending.boxed());
-                return;
             }
-            Err(trouble) => trouble,
-        };
-        if now.saturating_duration_since(since) < HOLD_BATCH_FOR {
-            self.waiting_batch = Some((events, since));
-        } else {
-            self.on_append_failed(trouble);
+            Err(_) if now.saturating_duration_since(since) < HOLD_BATCH_FOR => {
+                self.waiting_batch = Some((events, since));
+            }
+            Err(trouble) => self.on_append_failed(trouble),
         }
     }
 
@@ -267,16 +246,16 @@ impl Source {
     fn on_append_result(&mut self, log: LogId, result: Result<BatchCounts, NotTaken>) {
         let now = self.context.now();
         match result {
-            Ok(result) => {
+            Ok(counts) => {
                 let latency = now.instant.saturating_duration_since(self.batch_read_at);
-                self.sources.metrics.taken(result, latency);
-                if result.too_large > 0 {
-                    warn!(ingestor = %self.uid, events = result.too_large, "objects or lines are larger than an event may be, and are left out");
+                self.sources.metrics.taken(counts, latency);
+                if counts.too_large > 0 {
+                    warn!(ingestor = %self.uid, events = counts.too_large, "objects or lines are larger than an event may be, and are left out");
                 }
                 self.has_stored_cursor = true;
                 match &mut self.logs {
-                    Some(logs) => logs.tails.on_appended(now, result.too_large),
-                    None => self.informer.feed.on_appended(now, result.too_large),
+                    Some(logs) => logs.tails.on_appended(now, counts.too_large),
+                    None => self.informer.feed.on_appended(now, counts.too_large),
                 }
             }
             Err(error) => {
@@ -300,28 +279,18 @@ impl Source {
         }
     }
 
-    // === the status ===
-
     fn report(&mut self) {
-        let now = self.context.now();
-        let (state, progress) = match &self.logs {
-            None => (
-                self.informer.feed.standing(),
-                SourceProgress::Objects(self.informer.feed.progress()),
-            ),
-            Some(logs) => {
-                let pods_state = self.informer.feed.standing();
-                let follows = pods_state == FeedState::Follows;
-                let state = if follows {
-                    logs.tails.standing()
-                } else {
-                    pods_state
-                };
-                (state, SourceProgress::Lines(logs.tails.progress()))
+        let mut state = self.informer.feed.standing();
+        let mut progress = SourceProgress::Objects(self.informer.feed.progress());
+        if let Some(logs) = &self.logs {
+            progress = SourceProgress::Lines(logs.tails.progress());
+            // The state of the logs counts once the Pods are known.
+            if state == FeedState::Follows {
+                state = logs.tails.standing();
             }
-        };
-        self.reporter
-            .report(now, state, progress, self.gateway_choice.log());
+        }
+        let (now, log) = (self.context.now(), self.gateway_choice.log());
+        self.reporter.report(now, state, progress, log);
     }
 }
 

@@ -3,12 +3,14 @@
 
 use std::time::Duration;
 
-use super::{MAX_AGE, POLL_EVERY, RuleLoop, StepError};
+use kube::ResourceExt as _;
+
+use super::{MAX_AGE, POLL_EVERY, RuleLoop};
 use crate::{
     conditions::{ConditionState, created_at},
     remediation::{
         remediator,
-        target::{missing_right, require_approval_policy},
+        target::{StepError, missing_right, require_approval_policy, retry_delay},
     },
     rights,
 };
@@ -56,18 +58,15 @@ impl RuleLoop {
                 Err(StepError::Blocked(refusal)) if refusal.reason == LIMIT_REACHED => {
                     let wait = pause;
                     pause = (pause * 2).min(RECOUNT_BACKOFF.1);
-                    (
-                        ConditionState::new(true, LIMIT_REACHED, refusal.message),
-                        wait,
-                    )
+                    (ConditionState::ok(LIMIT_REACHED, refusal.message), wait)
                 }
                 Err(StepError::Blocked(refusal)) => {
-                    let condition = ConditionState::new(false, refusal.reason, refusal.message);
+                    let condition = ConditionState::not_ok(refusal.reason, refusal.message);
                     (condition, BLOCKED_RETRY)
                 }
                 Err(StepError::Transient(failure) | StepError::StatusWrite(failure)) => {
-                    let condition = ConditionState::new(false, "Unavailable", failure.to_string());
-                    (condition, StepError::retry_delay(&failure))
+                    let condition = ConditionState::not_ok("Unavailable", failure.to_string());
+                    (condition, retry_delay(&failure))
                 }
             };
             self.job_blocker = Some(condition);
@@ -85,26 +84,16 @@ impl RuleLoop {
         cron_job: &str,
         run: &RunJob,
     ) -> Result<bool, StepError> {
-        let expression_error =
-            |why: String| StepError::Permanent(Refusal::new("ExpressionErrors", why));
-        let compiled = self
-            .compiled
-            .as_ref()
-            .map_err(|why| expression_error(why.clone()))?;
-        let variables = compiled
-            .variables(&observation.spec)
-            .map_err(expression_error)?;
-        require_approval_policy(&self.context.client, &self.stored.metadata)
-            .await
-            .map_err(|error| match error {
-                // The Observation waits until there is a new rule.
-                StepError::Permanent(refusal) => StepError::Blocked(refusal),
-                error @ (StepError::Blocked(_)
-                | StepError::Transient(_)
-                | StepError::StatusWrite(_)) => error,
-            })?;
-        let namespace = self.stored.metadata.namespace.clone().unwrap_or_default();
-        let rule = self.stored.metadata.name.clone().unwrap_or_default();
+        let compiled = self.compiled.as_ref().map_err(String::clone);
+        let variables = compiled.and_then(|rule| rule.variables(&observation.spec));
+        let variables = variables.map_err(|why| StepError::permanent("ExpressionErrors", why))?;
+        match require_approval_policy(&self.context.client, &self.stored.metadata).await {
+            // The Observation waits until there is a new rule.
+            Err(StepError::Permanent(refusal)) => return Err(StepError::Blocked(refusal)),
+            checked => checked?,
+        }
+        let namespace = self.stored.namespace().unwrap_or_default();
+        let rule = self.stored.name_any();
         let classify = |failure| classify_job_failure(failure, &namespace);
         let remediator = remediator(&self.context, namespace.clone());
         let cron_job_ref = remediator.batch("cronjobs", cron_job);
@@ -116,9 +105,8 @@ impl RuleLoop {
             read => read.map_err(classify)?,
         };
         let name = self.name_for(observation);
-        let observation_name = observation.metadata.name.as_deref().unwrap_or_default();
-        let job = jobs::job(&template, (&name, &rule, observation_name), &variables)
-            .map_err(StepError::Blocked)?;
+        let names = (&*name, &*rule, &*observation.name_any());
+        let job = jobs::job(&template, names, &variables).map_err(StepError::Blocked)?;
 
         let max_jobs = usize::try_from(run.at_once).unwrap_or(usize::MAX);
         let unfinished = match self.unfinished_jobs {
@@ -136,8 +124,7 @@ impl RuleLoop {
             let why = format!("{unfinished} Jobs run; Observations wait since {since}");
             return Err(StepError::Blocked(Refusal::new(LIMIT_REACHED, why)));
         }
-        let owner = self.context.status_owner(&self.namespace_uid);
-        if owner.is_none() {
+        if self.context.status_owner(&self.namespace_uid).is_none() {
             // Another core may start Jobs.
             self.unfinished_jobs = None;
             return Ok(false);
@@ -164,12 +151,10 @@ fn is_already_exists(failure: &Failure) -> bool {
 
 /// Returns how an Observation goes on after the API server has refused a call for its Job.
 fn classify_job_failure(failure: Failure, namespace: &str) -> StepError {
+    let (verb, object) = (failure.verb, &failure.object);
     let grant = || {
         rights::grant_yaml(
-            &format!(
-                "{} {} in namespace {namespace}",
-                failure.verb, failure.object
-            ),
+            &format!("{verb} {object} in namespace {namespace}"),
             (namespace, ACCOUNT, None),
             &format!("{ACCOUNT}-jobs"),
             Some(namespace),
@@ -180,7 +165,7 @@ fn classify_job_failure(failure: Failure, namespace: &str) -> StepError {
         return StepError::Blocked(refusal);
     }
     match failure.cause.code() {
-        Some(400 | 413 | 422) => StepError::Permanent(Refusal::new("Refused", failure.to_string())),
+        Some(400 | 413 | 422) => StepError::permanent("Refused", failure.to_string()),
         _ => StepError::Transient(failure),
     }
 }
