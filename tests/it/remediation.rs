@@ -10,7 +10,7 @@ mod world;
 use serde_json::{Value, json};
 use zen_fabric::testing::cluster::User;
 
-use self::world::{COLORS, World, config_map, remediation};
+use self::world::{COLORS, REMEDIATIONS, World, config_map, remediation};
 use crate::{command::zen_fabric, common::assert_contains};
 
 #[tokio::test]
@@ -19,32 +19,29 @@ async fn approval_needs_right_and_own_name() {
     let world = World::new().await;
     let team = world.namespace("approved").await;
     let _engine = world.core(&team);
-    team.create(&config_map()).await.unwrap();
+    team.create(&config_map()).await;
     let one = remediation("paint", &json!({ "patch": "data: { door: green }" }));
     // A remediation that brings its approval with it is checked, too.
     let mut approved = one.clone();
     approved["spec"]["approval"] = json!({ "decision": "Approve", "plan": "p", "by": "writer" });
     let writer = world.as_user(&team, "writer");
-    let refused = writer.create(&approved).await.unwrap_err();
+    let refused = writer.try_create(&approved).await.unwrap_err();
     assert_contains(&refused, "writer lacks the verb approve");
     let mut forged = one.clone();
     forged["spec"]["rule"] = json!({ "name": "r", "uid": "u", "generation": 1 });
-    let refused = writer.create(&forged).await.unwrap_err();
+    let refused = writer.try_create(&forged).await.unwrap_err();
     assert_contains(&refused, "only a core says");
-    writer.create(&one).await.unwrap();
+    writer.create(&one).await;
     let status = team.until_phase("paint", "Proposed").await;
 
-    let refused = writer.approve("paint", &status, "writer").await;
-    let refused = refused.unwrap_err();
-    assert_contains(&refused, "writer lacks the verb approve");
+    let refused = writer.decide("paint", &status, "writer", "Approve").await;
+    assert_contains(&refused.unwrap_err(), "writer lacks the verb approve");
     let boss = world.as_user(&team, "boss");
-    let refused = boss.approve("paint", &status, "writer").await.unwrap_err();
-    assert_contains(&refused, "by must be boss");
+    let refused = boss.decide("paint", &status, "writer", "Approve").await;
+    assert_contains(&refused.unwrap_err(), "by must be boss");
     let phase = json!({ "status": { "phase": "Running" } });
-    let refused = team
-        .patch_remediation("paint/status", &phase)
-        .await
-        .unwrap_err();
+    let path = format!("{REMEDIATIONS}/paint/status");
+    let refused = team.patch(&path, &phase).await.unwrap_err();
     assert_contains(&refused, "only a core writes this");
 
     let kubeconfig = world.cluster.kubeconfig(&User::new("boss", []));
@@ -62,26 +59,24 @@ async fn changed_target_is_proposed_again() {
     let world = World::new().await;
     let team = world.namespace("changed").await;
     let _engine = world.core(&team);
-    team.create(&config_map()).await.unwrap();
+    team.create(&config_map()).await;
     let patch = json!({ "patch": "data: { door: green, wall: white }" });
-    team.create(&remediation("paint", &patch)).await.unwrap();
+    team.create(&remediation("paint", &patch)).await;
     let shown = team.until_phase("paint", "Proposed").await;
     let paint = async |door: &str| {
         let door = json!({ "data": { "door": door } });
         team.patch(COLORS, &door).await.unwrap();
     };
     paint("red").await;
-    team.approve("paint", &shown, "admin").await.unwrap();
+    team.approve("paint", &shown).await;
     let again = team.until_reason("paint", "PlanChanged").await;
     assert_eq!(again["phase"], "Proposed");
     assert_ne!(again["plan"], shown["plan"]);
     assert_eq!(team.colors().await["door"], "red");
-    team.approve("paint", &again, "admin").await.unwrap();
+    team.approve("paint", &again).await;
     team.until_phase("paint", "Succeeded").await;
-    assert_eq!(
-        team.colors().await,
-        json!({ "door": "green", "wall": "white" })
-    );
+    let painted = json!({ "door": "green", "wall": "white" });
+    assert_eq!(team.colors().await, painted);
 
     paint("black").await;
     team.decide("paint", &again, "admin", "Undo").await.unwrap();
@@ -100,7 +95,7 @@ async fn obstacles_are_reported_first() {
     let wrong = async |name: &str, change: &dyn Fn(&mut Value), reason: &str| {
         let mut object = remediation(name, &json!({ "patch": "data: { door: green }" }));
         change(&mut object["spec"]);
-        team.create(&object).await.unwrap();
+        team.create(&object).await;
         let status = team.until_reason(name, reason).await;
         let message = status["conditions"][0]["message"].as_str();
         message.unwrap().to_owned()
@@ -110,7 +105,7 @@ async fn obstacles_are_reported_first() {
     let kind = |spec: &mut Value| spec["target"]["kind"] = "Map".into();
     let why = wrong("kind", &kind, "KindMissing").await;
     assert_contains(&why, "no kind Map in v1");
-    team.create(&config_map()).await.unwrap();
+    team.create(&config_map()).await;
     let yaml = |spec: &mut Value| spec["action"]["patch"] = "data: [".into();
     wrong("yaml", &yaml, "BadPatch").await;
     let number = |spec: &mut Value| spec["action"]["patch"] = "data: { door: 5 }".into();
@@ -134,20 +129,18 @@ async fn obstacles_are_reported_first() {
         assert_eq!(roles[0]["rules"][0]["resources"], json!(["limitranges"]));
         assert_eq!(roles[1]["subjects"][0]["name"], account);
         for role in &roles {
-            team.create(role).await.unwrap();
+            team.create(role).await;
         }
         team.until_reason(name, "TargetGone").await;
     }
+    let two_actions = json!({ "restart": {}, "delete": {} });
     for (action, why) in [
         (json!({}), "exactly one action must be set"),
-        (
-            json!({ "restart": {}, "delete": {} }),
-            "exactly one action must be set",
-        ),
+        (two_actions, "exactly one action must be set"),
         (json!({ "restart": {} }), "restart is for a Deployment"),
         (json!({ "patch": "replicas" }), "must be an object in YAML"),
     ] {
-        let refused = team.create(&remediation("a", &action)).await.unwrap_err();
-        assert_contains(&refused, why);
+        let refused = team.try_create(&remediation("a", &action)).await;
+        assert_contains(&refused.unwrap_err(), why);
     }
 }

@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use super::{
     killed::{Death, die_at_every_call, with_dying_core},
     rules::{ingestor, observation},
-    world::{Team, World, role},
+    world::{Team, World, role, subject},
 };
-use crate::common::{assert_contains, eventually, found};
+use crate::common::{assert_contains, eventually};
 
 /// Number of unfinished Jobs that a rule has at most if it doesn't say otherwise.
 const AT_ONCE: usize = 10;
@@ -46,17 +46,14 @@ fn rule() -> Value {
 /// Creates what a rule needs for its Jobs, and the rule. Returns its Ingestor.
 async fn prepare(team: &Team) -> Value {
     let name = format!("jobs-{}", team.name);
-    let group = format!("system:serviceaccounts:{}", team.name);
-    let group = json!({ "kind": "Group", "name": group, "apiGroup": "rbac.authorization.k8s.io" });
+    let group = subject("Group", &format!("system:serviceaccounts:{}", team.name));
     let verbs = ["get", "create", "list"];
     for object in role(&name, "batch", &["cronjobs", "jobs"], &verbs, &group) {
-        team.create(&object).await.unwrap();
+        team.create(&object).await;
     }
-    team.create(&cron_job(&json!(["--", "$(IMAGE)"])))
-        .await
-        .unwrap();
-    let source = team.create(&ingestor()).await.unwrap();
-    team.create(&rule()).await.unwrap();
+    team.create(&cron_job(&json!(["--", "$(IMAGE)"]))).await;
+    let source = team.create(&ingestor(team)).await;
+    team.create(&rule()).await;
     source
 }
 
@@ -66,34 +63,15 @@ async fn jobs(team: &Team) -> Vec<Value> {
     serde_json::from_value(all["items"].take()).unwrap()
 }
 
-async fn status(team: &Team) -> Value {
-    team.get("zen.watcher.io/v1/remediationrules/scan").await["status"].take()
-}
-
-/// Waits until the condition `Ready` of the rule has this reason, and returns its message.
-async fn until_reason(team: &Team, reason: &str) -> String {
-    found(reason, async || {
-        let status = status(team).await;
-        let conditions = status["conditions"].as_array()?;
-        let ready = conditions
-            .iter()
-            .find(|one| one["type"] == "Ready" && one["reason"] == reason)?;
-        Some(ready["message"].as_str().unwrap().to_owned())
-    })
-    .await
-}
-
 async fn until_started(team: &Team, jobs: usize) {
-    let has_counted = async || status(team).await["made"] == jobs;
+    let has_counted = async || team.rule_status("scan").await["made"] == jobs;
     eventually("the rule has started all Jobs", has_counted).await;
 }
 
 /// Checks that each event has exactly one Job.
 fn assert_one_job_each(jobs: &[Value], events: usize) {
-    let about = jobs
-        .iter()
-        .map(|job| job["metadata"]["annotations"]["zen.io/observation"].to_string());
-    let about: BTreeSet<String> = about.collect();
+    let about = |job: &Value| job["metadata"]["annotations"]["zen.io/observation"].to_string();
+    let about: BTreeSet<String> = jobs.iter().map(about).collect();
     assert_eq!((jobs.len(), about.len()), (events, events));
 }
 
@@ -104,41 +82,28 @@ async fn rule_reports_obstacles_then_starts() {
     let team = world.namespace("scans").await;
     let _core = world.core(&team);
     let script = json!(["-c", "scan $(IMAGE)"]);
-    team.create(&cron_job(&script)).await.unwrap();
-    let source = team.create(&ingestor()).await.unwrap();
-    for (change, why) in [
-        (
-            json!({ "spec": { "target": { "kind": "Job" } } }),
-            "run needs a CronJob",
-        ),
-        (
-            json!({ "spec": { "approval": "Required" } }),
-            "must be Automatic for run",
-        ),
-        (
-            json!({ "spec": { "action": { "run": { "env": { "A-B": "'a'" } } } } }),
-            "names must be letters",
-        ),
-        (
-            json!({ "spec": { "action": { "delete": {} } } }),
-            "exactly one action",
-        ),
-        (
-            json!({ "metadata": { "name": "a".repeat(64) } }),
-            "at most 63 characters",
-        ),
-    ] {
+    team.create(&cron_job(&script)).await;
+    let source = team.create(&ingestor(&team)).await;
+    let refuses = async |pointer: &str, value: Value, why: &str| {
         let mut wrong = rule();
-        json_patch::merge(&mut wrong, &change);
-        let refused = team.create(&wrong).await.unwrap_err();
-        assert_contains(&refused, why);
-    }
-    team.create(&rule()).await.unwrap();
+        *wrong.pointer_mut(pointer).unwrap() = value;
+        assert_contains(&team.try_create(&wrong).await.unwrap_err(), why);
+    };
+    refuses("/spec/target/kind", json!("Job"), "run needs a CronJob").await;
+    let why = "must be Automatic for run";
+    refuses("/spec/approval", json!("Required"), why).await;
+    let env = json!({ "A-B": "'a'" });
+    refuses("/spec/action/run/env", env, "names must be letters").await;
+    let two_actions = json!({ "run": {}, "delete": {} });
+    refuses("/spec/action", two_actions, "exactly one action").await;
+    let long_name = json!("a".repeat(64));
+    refuses("/metadata/name", long_name, "at most 63 characters").await;
+    team.create(&rule()).await;
     let mut event = observation(&source, "door");
     event["spec"]["resource"]["name"] = "$(DB_PASSWORD); rm -rf /".into();
-    team.create(&event).await.unwrap();
+    team.create(&event).await;
 
-    let yaml = until_reason(&team, "Forbidden").await;
+    let yaml = team.until_rule_reason("scan", "Forbidden").await;
     let roles: Vec<Value> = serde_saphyr::from_multiple(&yaml).unwrap();
     let rules = json!([
         { "apiGroups": ["batch"], "resources": ["cronjobs"], "verbs": ["get"] },
@@ -146,30 +111,27 @@ async fn rule_reports_obstacles_then_starts() {
     ]);
     assert_eq!(roles[0]["rules"], rules, "{yaml}");
     for role in &roles {
-        team.create(role).await.unwrap();
+        team.create(role).await;
     }
-    let why = until_reason(&team, "EnvInCommand").await;
+    let why = team.until_rule_reason("scan", "EnvInCommand").await;
     assert_contains(&why, "container scan has $(IMAGE) in a script");
     let path = "batch/v1/cronjobs/scan-image";
     let right = cron_job(&json!(["--", "$(IMAGE)"]));
     team.patch(path, &right).await.unwrap();
-    until_reason(&team, "AsExpected").await;
+    team.until_rule_reason("scan", "AsExpected").await;
     let all = jobs(&team).await;
     assert_one_job_each(&all, 1);
     let env = &all[0]["spec"]["template"]["spec"]["containers"][0]["env"];
-    assert_eq!(
-        *env,
-        json!([{ "name": "IMAGE", "value": "$$(DB_PASSWORD); rm -rf /" }])
-    );
+    let escaped = "$$(DB_PASSWORD); rm -rf /";
+    assert_eq!(*env, json!([{ "name": "IMAGE", "value": escaped }]));
 }
 
-/// Kills a core while it starts Jobs, and starts another one. Returns whether the first core reached the request at
-/// which it dies.
+/// Kills a core while it starts Jobs, and starts another one. Returns whether the first one got as far as `death`.
 async fn survives(world: &World, name: &str, death: Death) -> bool {
     let team = world.namespace(name).await;
     let source = prepare(&team).await;
     for door in ["front", "back"] {
-        team.create(&observation(&source, door)).await.unwrap();
+        team.create(&observation(&source, door)).await;
     }
     let requests = with_dying_core(world, &team, death, until_started(&team, 2)).await;
     assert_one_job_each(&jobs(&team).await, 2);
@@ -193,9 +155,8 @@ async fn limit_holds_while_cores_die() {
     let team = world.namespace("many").await;
     let source = prepare(&team).await;
     for event in 0..events {
-        team.create(&observation(&source, &format!("door-{event}")))
-            .await
-            .unwrap();
+        let door = format!("door-{event}");
+        team.create(&observation(&source, &door)).await;
     }
     let kills = async {
         loop {
@@ -212,11 +173,7 @@ async fn limit_holds_while_cores_die() {
             let all = jobs(&team).await;
             let unfinished = all.iter().filter(|job| job["status"]["succeeded"] != 1);
             let unfinished: Vec<&Value> = unfinished.collect();
-            assert!(
-                unfinished.len() <= AT_ONCE,
-                "{} Jobs are unfinished",
-                unfinished.len()
-            );
+            assert!(unfinished.len() <= AT_ONCE, "{}", unfinished.len());
             if all.len() >= events && unfinished.is_empty() {
                 return;
             }

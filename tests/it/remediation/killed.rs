@@ -18,7 +18,7 @@ use super::world::{Team, World, config_map, remediation};
 /// Number of simulated cores that the test kills at the same time.
 const AT_ONCE: usize = 8;
 
-/// Moment at which a simulated core dies: at its API request number `call`. `is_done`: the API server still
+/// Moment at which a simulated core dies: at its API request number `call`. `is_executed`: the API server still
 /// executes this request, but the core gets no answer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Death {
@@ -30,14 +30,12 @@ pub(super) struct Death {
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     calls: AtomicUsize,
-    /// Number of changes that the API server has made to the object that the remediation is to change. It must be 1
-    /// in the end.
+    /// Number of changes that the API server has made to the remediation's target.
     changes: AtomicUsize,
     pub(super) dead: CancellationToken,
 }
 
-/// Returns a Kubernetes client for a simulated core, which dies at the moment `death`. From then on, none of its
-/// requests is answered.
+/// Returns a Kubernetes client for a simulated core. From the moment `death` on, none of its requests is answered.
 fn dying_client(
     inner: Client,
     team: &Team,
@@ -51,13 +49,10 @@ fn dying_client(
             let (head, body) = request.into_parts();
             let body = body.collect_bytes().await.unwrap();
             let uri = head.uri.to_string();
-            let counts = death.is_some() && uri.contains(&home);
-            let call = if counts {
-                requests.calls.fetch_add(1, Ordering::SeqCst) + 1
-            } else {
-                0
-            };
-            let dies = death.filter(|death| death.call == call);
+            let dies = death.filter(|death| {
+                uri.contains(&home)
+                    && requests.calls.fetch_add(1, Ordering::SeqCst) + 1 == death.call
+            });
             if dies.is_some_and(|death| !death.is_executed) {
                 requests.dead.cancel();
             }
@@ -69,9 +64,8 @@ fn dying_client(
             let is_change = [Method::PATCH, Method::DELETE].contains(&head.method)
                 && !uri.contains("zen.watcher.io")
                 && !is_dry_run;
-            let answer = inner
-                .send(Request::from_parts(head, body.to_vec().into()))
-                .await?;
+            let request = Request::from_parts(head, body.to_vec().into());
+            let answer = inner.send(request).await?;
             if is_change && answer.status().is_success() {
                 requests.changes.fetch_add(1, Ordering::SeqCst);
             }
@@ -121,10 +115,8 @@ pub(super) async fn die_at_every_call(
     for (is_executed, round) in [false, true].into_iter().zip(&mut rounds) {
         loop {
             let one = |call| {
-                case(
-                    format!("{prefix}-{is_executed}-{call}"),
-                    Death { call, is_executed },
-                )
+                let namespace = format!("{prefix}-{is_executed}-{call}");
+                case(namespace, Death { call, is_executed })
             };
             let calls = *round * AT_ONCE + 1..=(*round + 1) * AT_ONCE;
             *round += 1;
@@ -148,14 +140,13 @@ async fn deployment(team: &Team) {
             "template": { "metadata": { "labels": labels }, "spec": { "containers": [container] } },
         },
     });
-    team.create(&object).await.unwrap();
+    team.create(&object).await;
     let status = json!({ "status": { "observedGeneration": 1_000 } });
     let path = "apps/v1/deployments/colors/status";
     team.patch(path, &status).await.unwrap();
 }
 
-/// Kills a core while it executes a remediation, and starts another one. Returns whether the first core reached the
-/// request at which it dies.
+/// Kills a core during a remediation, and starts another one. Returns whether the first one got as far as `death`.
 async fn survives(world: &World, name: &str, action: &Value, death: Death) -> bool {
     let team = world.namespace(name).await;
     let mut object = remediation("one", action);
@@ -164,12 +155,12 @@ async fn survives(world: &World, name: &str, action: &Value, death: Death) -> bo
         object["spec"]["target"]["apiVersion"] = "apps/v1".into();
         object["spec"]["target"]["kind"] = "Deployment".into();
     } else {
-        team.create(&config_map()).await.unwrap();
+        team.create(&config_map()).await;
     }
-    team.create(&object).await.unwrap();
+    team.create(&object).await;
     let ends = async {
         let shown = team.until_phase("one", "Proposed").await;
-        team.approve("one", &shown, "admin").await.unwrap();
+        team.approve("one", &shown).await;
         team.until_phase("one", "Succeeded").await;
     };
     let requests = with_dying_core(world, &team, death, ends).await;

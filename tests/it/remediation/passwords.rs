@@ -32,39 +32,21 @@ fn with_password(version: &str, kind: &str) -> Value {
 #[ignore = "needs kube-apiserver: make test-all"]
 async fn refusal_shows_no_password() {
     let world = World::new().await;
-    for (number, (version, kind, patch, reason)) in [
-        (
-            "v1",
-            "Pod",
-            "spec: { priority: high }",
-            "cannot unmarshal string",
-        ),
-        (
-            "v1",
-            "Pod",
-            "spec: { hostname: other }",
-            "may not change fields",
-        ),
-        (
-            "batch/v1",
-            "Job",
-            "spec: { template: { metadata: { labels: { app: web } } } }",
-            "field is immutable",
-        ),
-    ]
-    .into_iter()
-    .enumerate()
-    {
+    let labels = "spec: { template: { metadata: { labels: { app: web } } } }";
+    let cases = [
+        ("Pod", "spec: { priority: high }", "cannot unmarshal string"),
+        ("Pod", "spec: { hostname: other }", "may not change fields"),
+        ("Job", labels, "field is immutable"),
+    ];
+    for (number, (kind, patch, reason)) in cases.into_iter().enumerate() {
+        let version = if kind == "Job" { "batch/v1" } else { "v1" };
         let team = world.namespace(&format!("refused-{number}")).await;
         let _engine = world.core(&team);
-        team.create(&with_password(version, kind)).await.unwrap();
-        team.create(&patching(version, kind, patch)).await.unwrap();
-        let status = team.until_reason("a", "Refused").await.to_string();
-        let observation = team
-            .until_observation("remediation_failed")
-            .await
-            .to_string();
-        for text in [status, observation] {
+        team.create(&with_password(version, kind)).await;
+        team.create(&patching(version, kind, patch)).await;
+        let status = team.until_reason("a", "Refused").await;
+        let observation = team.until_observation("remediation_failed").await;
+        for text in [status.to_string(), observation.to_string()] {
             assert!(text.contains(reason) && !text.contains(PASSWORD), "{text}");
         }
     }
@@ -79,11 +61,11 @@ async fn plan_hides_and_undo_restores() {
     let mut deployment = with_password("apps/v1", "Deployment");
     deployment["spec"]["selector"] = json!({ "matchLabels": { "app": "db" } });
     deployment["spec"]["template"]["spec"]["restartPolicy"] = "Always".into();
-    team.create(&deployment).await.unwrap();
+    team.create(&deployment).await;
     let patch =
         "spec: { template: { spec: { containers: [{ name: db, image: 'postgres:18' }] } } }";
     let one = patching("apps/v1", "Deployment", patch);
-    team.create(&one).await.unwrap();
+    team.create(&one).await;
     let status = team.until_phase("a", "Proposed").await;
     let observation = team.until_observation("remediation_proposed").await;
     assert!(status.to_string().contains("postgres:18"), "{status}");
@@ -92,7 +74,7 @@ async fn plan_hides_and_undo_restores() {
     }
     let env = "/spec/template/spec/containers/0/env/0/value";
     let deployed = async || team.get("apps/v1/deployments/db").await;
-    team.approve("a", &status, "admin").await.unwrap();
+    team.approve("a", &status).await;
     let changed = team.until_phase("a", "Succeeded").await;
     assert_eq!(deployed().await.pointer(env), None);
     team.decide("a", &changed, "admin", "Undo").await.unwrap();

@@ -1,15 +1,16 @@
 //! Tests rules that create remediations, on a real API server. Their limits also hold if another core takes over,
 //! and only a user who may approve remediations may write an automatic rule.
 
-use std::time::Instant;
-
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use serde_json::{Value, json};
-use zen_fabric::api::{RemediationRule, ZenAgentRemediation, remediation::Phase};
+use zen_fabric::api::{RemediationRuleStatus, ZenAgentRemediation, remediation::Phase};
 
-use super::world::{Team, World};
-use crate::common::{assert_contains, eventually, found};
+use super::world::{Team, World, config_map};
+use crate::common::{
+    api::{ApiExt as _, ingestor_manifest},
+    assert_contains, eventually, found,
+};
 
 /// Number of Observations that the test creates at once, each about another object.
 const AT_ONCE: i64 = 30;
@@ -29,17 +30,8 @@ fn rule(approval: &str) -> Value {
     })
 }
 
-pub(super) fn ingestor() -> Value {
-    json!({
-        "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor", "metadata": { "name": "doors" },
-        "spec": {
-            "source": { "webhook": { "auth": [{ "none": {} }] } },
-            "normalize": {
-                "category": { "value": "operations" }, "severity": { "value": "low" },
-                "eventType": { "value": "door_blue" },
-            },
-        },
-    })
+pub(super) fn ingestor(team: &Team) -> Value {
+    ingestor_manifest(&team.name, "doors", json!({}))
 }
 
 /// Returns an Observation that this Ingestor has made of an event about `door`.
@@ -59,20 +51,21 @@ pub(super) fn observation(ingestor: &Value, door: &str) -> Value {
 }
 
 async fn observe(team: &Team, ingestor: &Value, door: &str) {
-    let map = json!({
-        "apiVersion": "v1", "kind": "ConfigMap",
-        "metadata": { "name": door }, "data": { "door": "blue" },
-    });
-    team.create(&map).await.unwrap();
-    team.create(&observation(ingestor, door)).await.unwrap();
+    let mut map = config_map();
+    map["metadata"]["name"] = door.into();
+    team.create(&map).await;
+    team.create(&observation(ingestor, door)).await;
 }
 
 async fn green_doors(team: &Team) -> usize {
     let maps: Api<ConfigMap> = Api::namespaced(team.client.clone(), &team.name);
-    let all = maps.list(&Default::default()).await.unwrap();
-    let data = all.items.into_iter().filter_map(|map| map.data);
-    data.filter(|data| data.get("door").is_some_and(|door| door == "green"))
-        .count()
+    let mut maps = maps.items().await;
+    maps.retain(|map| {
+        map.data
+            .as_ref()
+            .is_some_and(|data| data.get("door").is_some_and(|it| it == "green"))
+    });
+    maps.len()
 }
 
 #[tokio::test]
@@ -81,32 +74,19 @@ async fn limits_hold_while_cores_die() {
     let world = World::new().await;
     let team = world.namespace("ruled").await;
     let core = world.core(&team);
-    let source = team.create(&ingestor()).await.unwrap();
-    team.create(&rule("Automatic")).await.unwrap();
-    let rules: Api<RemediationRule> = Api::namespaced(team.client.clone(), &team.name);
-    let status = async || rules.get("paint").await.unwrap().status.unwrap_or_default();
-    found("the rule is ready", async || {
-        let conditions = status().await.conditions;
-        conditions
-            .iter()
-            .any(|one| one.type_ == "Ready" && one.status == "True")
-            .then_some(())
-    })
-    .await;
-
-    let begun = Instant::now();
+    let source = team.create(&ingestor(&team)).await;
+    team.create(&rule("Automatic")).await;
+    team.until_rule_reason("paint", "AsExpected").await;
     observe(&team, &source, "door-0").await;
     eventually("a door is green", async || green_doors(&team).await == 1).await;
-    println!("from the Observation to the change: {:?}", begun.elapsed());
 
-    let doors: Vec<String> = (1..AT_ONCE)
-        .map(|number| format!("door-{number}"))
-        .collect();
+    let doors: Vec<String> = (1..AT_ONCE).map(|n| format!("door-{n}")).collect();
     futures::future::join_all(doors.iter().map(|door| observe(&team, &source, door))).await;
     drop(core);
     let _next = world.core(&team);
     let status = found("the rule has looked at all", async || {
-        let status = status().await;
+        let status = team.rule_status("paint").await;
+        let status: RemediationRuleStatus = serde_json::from_value(status).unwrap();
         (status.made + status.passed_over == AT_ONCE).then_some(status)
     })
     .await;
@@ -114,7 +94,7 @@ async fn limits_hold_while_cores_die() {
 
     let remediations: Api<ZenAgentRemediation> = Api::namespaced(team.client.clone(), &team.name);
     let all = found("each remediation waits or has ended", async || {
-        let all = remediations.list(&Default::default()).await.unwrap().items;
+        let all = remediations.items().await;
         let settled = |one: &ZenAgentRemediation| {
             let status = one.status.as_ref();
             status.is_some_and(|status| match status.phase {
@@ -141,7 +121,7 @@ async fn automatic_rule_needs_approve_right() {
     let world = World::new().await;
     let team = world.namespace("written").await;
     let writer = world.as_user(&team, "writer");
-    let refused = writer.create(&rule("Automatic")).await.unwrap_err();
+    let refused = writer.try_create(&rule("Automatic")).await.unwrap_err();
     assert_contains(&refused, "writer lacks the verb approve");
-    writer.create(&rule("Required")).await.unwrap();
+    writer.create(&rule("Required")).await;
 }

@@ -1,5 +1,4 @@
-//! Starts a real API server with this project's kinds, roles and admission policy, and cores inside the test's
-//! process.
+//! Starts a real API server with this project's kinds, roles and admission policy, and cores in the test's process.
 
 use std::{
     collections::BTreeSet,
@@ -22,7 +21,7 @@ use zen_fabric::{
     testing::cluster::{self, RealCluster, User},
 };
 
-use crate::common::{PATIENCE, found};
+use crate::common::{self, PATIENCE, found};
 
 /// Manifests of this project's roles and policies for remediations, as an installation without Helm applies them.
 const FILES: [&str; 3] = [
@@ -31,7 +30,7 @@ const FILES: [&str; 3] = [
     include_str!("../../../deploy/admission/approval.yaml"),
 ];
 
-const REMEDIATIONS: &str = "zen.watcher.io/v1/zenagentremediations";
+pub(super) const REMEDIATIONS: &str = "zen.watcher.io/v1/zenagentremediations";
 pub(super) const COLORS: &str = "v1/configmaps/colors";
 
 pub(super) struct World {
@@ -89,10 +88,8 @@ async fn call(client: &Client, method: Method, uri: &str, body: &Value) -> Resul
     };
     let request = Request::builder().method(method).uri(uri);
     let request = request.header("content-type", kind).body(body).unwrap();
-    client
-        .request(request)
-        .await
-        .map_err(|error| error.to_string())
+    let answer = client.request(request).await;
+    answer.map_err(|error| error.to_string())
 }
 
 /// Creates a Kubernetes object, in the namespace if its kind has one.
@@ -101,16 +98,12 @@ async fn create(client: &Client, namespace: &str, object: &Value) -> Result<Valu
     let version = text(&object["apiVersion"]);
     let root = if version.contains('/') { "apis" } else { "api" };
     let kind = text(&object["kind"]);
-    let plural = match kind.to_lowercase() {
-        kind if kind.ends_with('y') => kind.trim_end_matches('y').to_owned() + "ies",
-        kind => kind + "s",
-    };
+    let plural = format!("{kind}s").to_lowercase().replace("ys", "ies");
     let global = ["Namespace", "CustomResourceDefinition"].contains(&kind.as_str())
         || kind.starts_with("ClusterRole")
         || kind.starts_with("Validating");
-    let namespace = object["metadata"]["namespace"]
-        .as_str()
-        .unwrap_or(namespace);
+    let own_namespace = object["metadata"]["namespace"].as_str();
+    let namespace = own_namespace.unwrap_or(namespace);
     let scope = if global {
         String::new()
     } else {
@@ -120,6 +113,11 @@ async fn create(client: &Client, namespace: &str, object: &Value) -> Result<Valu
     call(client, Method::POST, &uri, object).await
 }
 
+pub(super) fn subject(kind: &str, name: &str) -> Value {
+    json!({ "kind": kind, "name": name, "apiGroup": "rbac.authorization.k8s.io" })
+}
+
+/// Returns a `ClusterRole` and its binding.
 pub(super) fn role(
     name: &str,
     group: &str,
@@ -151,22 +149,17 @@ impl World {
         };
         let cluster = RealCluster::start_with(options).await.unwrap();
         let admin = cluster.client(&User::admin()).unwrap();
-        let system = json!({
-            "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "zen-system" },
-        });
-        let mut objects = vec![system];
-        objects.extend(crds().iter().map(|crd| serde_json::to_value(crd).unwrap()));
+        common::namespace(&admin, "zen-system").await;
+        let mut objects: Vec<Value> = crds().iter().map(|crd| json!(crd)).collect();
         for file in FILES {
             objects.extend(serde_saphyr::from_multiple::<Value>(file).unwrap());
         }
-        let subject = |kind: &str, name: &str| json!({ "kind": kind, "name": name, "apiGroup": "rbac.authorization.k8s.io" });
-        let remediations = "zenagentremediations";
         let zen = "zen.watcher.io";
         for (name, verbs) in [
             ("writer", &["get", "create", "patch"][..]),
             ("boss", &["get", "patch", "approve"]),
         ] {
-            let kinds = [remediations, "remediationrules"];
+            let kinds = ["zenagentremediations", "remediationrules"];
             objects.extend(role(name, zen, &kinds, verbs, &subject("User", name)));
         }
         // Of every namespace, zen-remediator among them.
@@ -189,11 +182,8 @@ impl World {
     pub(super) async fn namespace(&self, name: &str) -> Team {
         let mut name = name.to_owned();
         let uid = loop {
-            let object = json!({
-                "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name },
-            });
-            let created = create(&self.admin, "", &object).await.unwrap();
-            let uid = IngestorUid(created["metadata"]["uid"].as_str().unwrap().into());
+            let namespace = common::namespace(&self.admin, &name).await;
+            let uid = IngestorUid(namespace.metadata.uid.unwrap().into());
             if self.buckets.lock().unwrap().insert(Bucket::of(&uid)) {
                 break uid;
             }
@@ -241,8 +231,12 @@ impl World {
 }
 
 impl Team {
-    pub(super) async fn create(&self, object: &Value) -> Result<Value, String> {
+    pub(super) async fn try_create(&self, object: &Value) -> Result<Value, String> {
         create(&self.client, &self.name, object).await
+    }
+
+    pub(super) async fn create(&self, object: &Value) -> Value {
+        self.try_create(object).await.unwrap()
     }
 
     /// Returns the API path of objects in this namespace. `path` is like `batch/v1/jobs/NAME`.
@@ -261,15 +255,6 @@ impl Team {
         call(&self.client, Method::PATCH, &self.uri(path), patch).await
     }
 
-    /// Changes a remediation.
-    pub(super) async fn patch_remediation(
-        &self,
-        name: &str,
-        patch: &Value,
-    ) -> Result<Value, String> {
-        self.patch(&format!("{REMEDIATIONS}/{name}"), patch).await
-    }
-
     /// Returns the data of the `ConfigMap` that the remediations change.
     pub(super) async fn colors(&self) -> Value {
         self.get(COLORS).await["data"].take()
@@ -283,13 +268,25 @@ impl Team {
         found(event_type, first).await
     }
 
-    pub(super) async fn approve(
-        &self,
-        name: &str,
-        status: &Value,
-        by: &str,
-    ) -> Result<Value, String> {
-        self.decide(name, status, by, "Approve").await
+    pub(super) async fn rule_status(&self, name: &str) -> Value {
+        let path = format!("zen.watcher.io/v1/remediationrules/{name}");
+        self.get(&path).await["status"].take()
+    }
+
+    /// Waits until the condition `Ready` of a rule has this reason, and returns its message.
+    pub(super) async fn until_rule_reason(&self, name: &str, reason: &str) -> String {
+        found(reason, async || {
+            let status = self.rule_status(name).await;
+            let mut conditions = status["conditions"].as_array()?.iter();
+            let ready = conditions.find(|it| it["type"] == "Ready" && it["reason"] == reason)?;
+            Some(ready["message"].as_str().unwrap().to_owned())
+        })
+        .await
+    }
+
+    /// Approves, as the administrator, the plan that this `status` shows.
+    pub(super) async fn approve(&self, name: &str, status: &Value) {
+        self.decide(name, status, "admin", "Approve").await.unwrap();
     }
 
     pub(super) async fn decide(
@@ -301,7 +298,7 @@ impl Team {
     ) -> Result<Value, String> {
         let approval = json!({ "decision": decision, "plan": status["plan"], "by": by });
         let patch = json!({ "spec": { "approval": approval } });
-        self.patch_remediation(name, &patch).await
+        self.patch(&format!("{REMEDIATIONS}/{name}"), &patch).await
     }
 
     /// Waits until the remediation `name` is in this phase, and returns its status.
