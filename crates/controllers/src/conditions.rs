@@ -7,7 +7,7 @@ use api::condition::ConditionType;
 use base::Millis;
 
 /// Longest message of a condition that is written, in bytes. A condition's message may have 32,768 characters.
-const LONGEST_MESSAGE: usize = 4_096;
+const MAX_MESSAGE_BYTES: usize = 4_096;
 
 /// Rounds a time down to the second, as the Kubernetes API writes times.
 pub fn time(at: Millis) -> Timestamp {
@@ -44,6 +44,16 @@ impl ConditionState {
         }
     }
 
+    /// Returns a state with the status `True`.
+    pub(crate) fn ok(reason: &str, message: impl Into<String>) -> Self {
+        Self::new(true, reason, message)
+    }
+
+    /// Returns a state with the status `False`.
+    pub(crate) fn not_ok(reason: &str, message: impl Into<String>) -> Self {
+        Self::new(false, reason, message)
+    }
+
     /// Returns the Kubernetes condition. `old` are the conditions that the object has: the time of the last
     /// transition stays while the condition's status stays.
     pub fn to_condition(
@@ -58,20 +68,33 @@ impl ConditionState {
             Some(false) => "False",
             None => "Unknown",
         };
-        let end = self.message.floor_char_boundary(LONGEST_MESSAGE);
-        let same = old
-            .iter()
-            .find(|one| one.type_ == kind.as_str() && one.status == status);
+        let end = self.message.floor_char_boundary(MAX_MESSAGE_BYTES);
+        let is_unchanged = |old: &&Condition| old.type_ == kind.as_str() && old.status == status;
+        let unchanged = old.iter().find(is_unchanged);
+        let transition = unchanged.map(|old| old.last_transition_time.0);
         Condition {
             type_: kind.as_str().to_owned(),
             status: status.to_owned(),
             reason: self.reason.clone(),
             message: self.message.get(..end).unwrap_or_default().to_owned(),
             observed_generation: generation,
-            last_transition_time: same
-                .map_or_else(|| Time(time(now)), |one| one.last_transition_time.clone()),
+            last_transition_time: Time(transition.unwrap_or_else(|| time(now))),
         }
     }
+}
+
+/// Returns the conditions of a Destination or a rule, which has the conditions `old` so far.
+pub(crate) fn accepted_and_ready(
+    accepted: &ConditionState,
+    ready: &ConditionState,
+    old: &[Condition],
+    generation: Option<i64>,
+    now: Millis,
+) -> Vec<Condition> {
+    vec![
+        accepted.to_condition(ConditionType::Accepted, old, generation, now),
+        ready.to_condition(ConditionType::Ready, old, generation, now),
+    ]
 }
 
 #[cfg(test)]
@@ -80,8 +103,8 @@ mod tests {
 
     #[test]
     fn long_message_is_truncated() {
-        let state = ConditionState::new(false, "Refused", "ä".repeat(40_000));
+        let state = ConditionState::not_ok("Refused", "ä".repeat(40_000));
         let condition = state.to_condition(ConditionType::Ready, &[], None, Millis(0));
-        assert_eq!(condition.message.len(), LONGEST_MESSAGE);
+        assert_eq!(condition.message.len(), MAX_MESSAGE_BYTES);
     }
 }

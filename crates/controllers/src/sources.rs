@@ -95,8 +95,7 @@ impl Sources {
         std::mem::take(&mut self.states.lock().changed)
     }
 
-    /// Stores how far an Ingestor's objects or logs were read, and any trouble with that. Does nothing once `stop`
-    /// is cancelled, as nobody would remove the entry again.
+    /// Stores the state of a source. Does nothing once `stop` is cancelled, as nobody would remove the entry again.
     fn publish(
         &self,
         uid: &IngestorUid,
@@ -104,32 +103,31 @@ impl Sources {
         gauges: SourceGauges,
         stop: &CancellationToken,
     ) {
-        let mut table = self.states.lock();
+        let mut states = self.states.lock();
         if stop.is_cancelled() {
             return;
         }
         self.by_ingestor.set(uid, Some(gauges));
-        table.by_uid.insert(uid.clone(), Arc::new(state));
-        table.changed.insert(uid.clone());
+        states.by_uid.insert(uid.clone(), Arc::new(state));
+        states.changed.insert(uid.clone());
     }
 
-    /// Removes the state of an Ingestor's source, since this core has stopped following its objects or logs.
+    /// Removes the state of a source that this core has stopped.
     fn remove(&self, uid: &IngestorUid) {
-        let mut table = self.states.lock();
+        let mut states = self.states.lock();
         self.by_ingestor.set(uid, None);
-        table.by_uid.remove(uid);
-        table.changed.insert(uid.clone());
+        states.by_uid.remove(uid);
+        states.changed.insert(uid.clone());
     }
 }
 
 struct Manager {
     context: Arc<Context>,
     sources: Arc<Sources>,
-    /// The sources that this core runs, with the digest of their fields in the Ingestor's spec: a source starts anew
-    /// when it changes.
+    /// The version of a loop is the digest of the source's fields: a source starts anew when they change.
     loops: Loops<IngestorUid, String>,
     owned: BTreeSet<Bucket>,
-    ingestors: Cursor,
+    cursor: Cursor,
 }
 
 /// Follows the objects and logs that Ingestors ask for, if this core owns their buckets, until it stops.
@@ -141,7 +139,7 @@ pub async fn manage(context: Arc<Context>, sources: Arc<Sources>) {
         sources,
         loops: Loops::new("engine: source", context.tasks.clone(), &context.stop),
         owned: BTreeSet::new(),
-        ingestors: Cursor::default(),
+        cursor: Cursor::default(),
     };
     manager.reconcile();
     let no_event = std::future::pending::<Option<()>>;
@@ -153,10 +151,10 @@ pub async fn manage(context: Arc<Context>, sources: Arc<Sources>) {
 impl Manager {
     /// Begins or stops to follow objects and logs, for Ingestors that have changed or moved between cores.
     fn reconcile(&mut self) {
-        let before = std::mem::replace(&mut self.owned, self.context.ownership.owned());
-        let moved = &before ^ &self.owned;
-        let (cursor, changed) = self.context.ingestors.since(self.ingestors);
-        self.ingestors = cursor;
+        let owned_before = std::mem::replace(&mut self.owned, self.context.ownership.owned());
+        let moved_buckets = &owned_before ^ &self.owned;
+        let (cursor, changed) = self.context.ingestors.since(self.cursor);
+        self.cursor = cursor;
         let changed = match changed {
             Since::These(uids) => uids,
             Since::All => {
@@ -165,10 +163,8 @@ impl Manager {
                 all.chain(self.loops.keys().cloned()).collect()
             }
         };
-        for uid in changed {
-            self.reconcile_source(&uid);
-        }
-        for uid in self.context.ingestors.of_buckets(&moved) {
+        let moved = self.context.ingestors.of_buckets(&moved_buckets);
+        for uid in changed.into_iter().chain(moved) {
             self.reconcile_source(&uid);
         }
         for uid in self.loops.take_ended(self.context.clock.instant()) {
@@ -180,8 +176,8 @@ impl Manager {
 
     /// Starts or stops the source of an Ingestor on this core, if that is due.
     fn reconcile_source(&mut self, uid: &IngestorUid) {
-        let ours = self.owned.contains(&Bucket::of(uid));
-        let ingestor = self.context.ingestors.get(uid).filter(|_| ours);
+        let is_owned = self.owned.contains(&Bucket::of(uid));
+        let ingestor = self.context.ingestors.get(uid).filter(|_| is_owned);
         let wanted = ingestor.as_deref().and_then(enabled_source);
         let digest = wanted.map(cursor::digest);
         if self.loops.version(uid) == digest.as_ref() {

@@ -26,8 +26,7 @@ pub struct Object {
 }
 
 impl Object {
-    /// Returns the id of the event that this version of the object becomes. Each version is an event of its own,
-    /// and so is the deletion.
+    /// Returns the id of the event that this version, or the deletion, of the object becomes.
     #[must_use]
     pub fn id(&self) -> String {
         if self.gone {
@@ -97,7 +96,7 @@ struct WireListMeta {
 }
 
 #[derive(Deserialize)]
-struct WireChange<'a> {
+struct WireEvent<'a> {
     #[serde(rename = "type")]
     kind: String,
     #[serde(borrow)]
@@ -159,9 +158,9 @@ pub fn page(body: &[u8]) -> Result<Page, Unreadable> {
     let list: WireList<'_> = serde_json::from_slice(body)?;
     let kind = list.kind.as_deref();
     let kind = kind.and_then(|kind| kind.strip_suffix("List"));
-    let of_list = [("apiVersion", list.api_version.as_deref()), ("kind", kind)];
+    let list_fields = [("apiVersion", list.api_version.as_deref()), ("kind", kind)];
     let items = list.items.unwrap_or_default().into_iter();
-    let objects: Result<Vec<_>, _> = items.map(|item| object(item, &of_list)).collect();
+    let objects: Result<Vec<_>, _> = items.map(|item| object(item, &list_fields)).collect();
     Ok(Page {
         objects: objects?,
         version: parse_version(list.metadata.resource_version)?,
@@ -174,16 +173,15 @@ pub fn page(body: &[u8]) -> Result<Page, Unreadable> {
 /// # Errors
 /// The text is no message of a watch, or an object has no UID, or a version is no number.
 pub fn change(line: &[u8]) -> Result<WatchEvent, Unreadable> {
-    let change: WireChange<'_> = serde_json::from_slice(line)?;
-    Ok(match change.kind.as_str() {
+    let event: WireEvent<'_> = serde_json::from_slice(line)?;
+    Ok(match event.kind.as_str() {
         "BOOKMARK" => {
-            let mark: WireObject = serde_json::from_str(change.object.get())?;
-            WatchEvent::Bookmark(parse_version(
-                mark.metadata.resource_version.unwrap_or_default(),
-            )?)
+            let bookmark: WireObject = serde_json::from_str(event.object.get())?;
+            let version = bookmark.metadata.resource_version.unwrap_or_default();
+            WatchEvent::Bookmark(parse_version(version)?)
         }
         "ERROR" => {
-            let status: WireStatus = serde_json::from_str(change.object.get())?;
+            let status: WireStatus = serde_json::from_str(event.object.get())?;
             WatchEvent::Error {
                 code: status.code.unwrap_or(500),
                 message: status.message.unwrap_or_default(),
@@ -191,21 +189,21 @@ pub fn change(line: &[u8]) -> Result<WatchEvent, Unreadable> {
         }
         "DELETED" => WatchEvent::Gone(Object {
             gone: true,
-            ..object(change.object, &[])?
+            ..object(event.object, &[])?
         }),
-        "ADDED" => WatchEvent::Added(object(change.object, &[])?),
-        _ => WatchEvent::Put(object(change.object, &[])?),
+        "ADDED" => WatchEvent::Added(object(event.object, &[])?),
+        _ => WatchEvent::Put(object(event.object, &[])?),
     })
 }
 
-/// Parses an object of a list or a watch. `of_list` has fields that stand only once in a list, beside its objects,
+/// Parses an object of a list or a watch. `list_fields` has fields that stand only once in a list, beside its objects,
 /// such as `kind`; they are added to the object if it lacks them.
-fn object(raw: &RawValue, of_list: &[(&str, Option<&str>)]) -> Result<Object, Unreadable> {
+fn object(raw: &RawValue, list_fields: &[(&str, Option<&str>)]) -> Result<Object, Unreadable> {
     let Fields(fields) = serde_json::from_str(raw.get())?;
     let has = |name: &str| fields.iter().any(|(field, _)| field == name);
     let mut body = Vec::with_capacity(raw.get().len() + 64);
     let mut meta = WireMeta::default();
-    for (name, value) in of_list {
+    for (name, value) in list_fields {
         if let Some(value) = value.filter(|_| !has(name)) {
             write_field_name(&mut body, name)?;
             serde_json::to_writer(&mut body, value)?;
@@ -293,25 +291,19 @@ mod tests {
                 "data": { "k\"ey": "\u{e4}\n" },
             })
         );
-        let keys = page
-            .objects
-            .iter()
-            .map(|object| (&*object.key, object.id()));
-        let ids = ["object/u1/7", "object/u2/8"].map(str::to_owned);
-        assert!(keys.eq(["n/a", ""].into_iter().zip(ids)));
-        let second = &page.objects[1];
-        assert_eq!((&*second.uid, second.version), ("u2", 8));
+        let [first, second] = &page.objects[..] else {
+            panic!("{page:?}")
+        };
+        assert_eq!((&*first.key, &*first.id()), ("n/a", "object/u1/7"));
+        assert_eq!((&*second.key, &*second.id()), ("", "object/u2/8"));
         assert_eq!(parsed(second)["kind"], "Other");
     }
 
     #[test]
     fn empty_last_page_is_parsed() {
         let list = br#"{"metadata":{"resourceVersion":"5","continue":""},"items":null}"#;
-        let empty = Page {
-            version: 5,
-            ..Page::default()
-        };
-        assert_eq!(page(list).unwrap(), empty);
+        let page = page(list).unwrap();
+        assert_eq!((page.objects.len(), page.version, page.next), (0, 5, None));
     }
 
     #[test]
@@ -323,29 +315,23 @@ mod tests {
         let read = |text: &str| change(text.as_bytes()).unwrap();
         assert!(matches!(read(&line("ADDED")), WatchEvent::Added(one) if one.version == 9));
         assert!(matches!(read(&line("MODIFIED")), WatchEvent::Put(one) if one.version == 9));
-        assert!(
-            matches!(read(&line("DELETED")), WatchEvent::Gone(one) if one.id() == "object/u/deleted")
-        );
+        let deleted = read(&line("DELETED"));
+        assert!(matches!(deleted, WatchEvent::Gone(one) if one.id() == "object/u/deleted"));
         assert_eq!(read(&line("BOOKMARK")), WatchEvent::Bookmark(9));
         let gone = r#"{"type":"ERROR","object":{"kind":"Status","code":410,"message":"too old"}}"#;
-        let expected = WatchEvent::Error {
-            code: 410,
-            message: "too old".to_owned(),
-        };
-        assert_eq!(read(gone), expected);
+        let (code, message) = (410, "too old".to_owned());
+        assert_eq!(read(gone), WatchEvent::Error { code, message });
     }
 
     #[test]
     fn missing_uid_or_version_is_refused() {
-        let of = |metadata: Value| {
+        let error_for = |metadata: Value| {
             let line = json!({ "type": "ADDED", "object": { "metadata": metadata } });
             change(line.to_string().as_bytes()).unwrap_err()
         };
-        assert!(matches!(
-            of(json!({ "resourceVersion": "9" })),
-            Unreadable::NoUid
-        ));
-        let odd = of(json!({ "uid": "u", "resourceVersion": "1:2" }));
+        let no_uid = error_for(json!({ "resourceVersion": "9" }));
+        assert!(matches!(no_uid, Unreadable::NoUid));
+        let odd = error_for(json!({ "uid": "u", "resourceVersion": "1:2" }));
         assert!(matches!(odd, Unreadable::Version(text) if text == "1:2"));
     }
 

@@ -30,45 +30,42 @@ use crate::{
     pod::{self, ContainerLog},
 };
 
-/// Maximum number of containers whose logs a source follows at once: each needs a connection, and an entry in the
-/// status.
-pub const MOST_CONTAINERS: usize = 500;
+/// Maximum number of containers whose logs are followed at once: each needs a connection, and an entry in the status.
+pub const MAX_FOLLOWED: usize = 500;
 
-/// Maximum number of containers that a source of logs remembers. Those beyond [`MOST_CONTAINERS`] are followed when
-/// others have gone.
-const MOST_KNOWN: usize = 10_000;
+/// Maximum number of containers that are remembered. Those beyond [`MAX_FOLLOWED`] are followed when others have gone.
+const MAX_KNOWN: usize = 10_000;
 
 /// Maximum number of containers of which the Ingestor's status remembers that they have ended for good, so that no
 /// core sends their log lines again.
-const MOST_ENDED: usize = 1_000;
+const MAX_ENDED: usize = 1_000;
 
 /// Shortest and longest wait before a log that couldn't be read is tried again.
-const WAITS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(20));
+const FAILURE_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(20));
 
 /// Shortest and longest wait after the end of a log that was followed. Mostly its container has ended, too, and the
 /// Pod's status shows that within seconds. Without the wait, the source could get the log of the restarted
 /// container before it knows of the restart.
-const ENDED_WAITS: (Duration, Duration) = (Duration::from_secs(5), WAITS.1);
+const ENDED_BACKOFF: (Duration, Duration) = (Duration::from_secs(5), FAILURE_BACKOFF.1);
 
 /// Largest difference, in nanoseconds, between the times of two lines that may stand in a log in the wrong order.
-/// At most `MOST_HELD` lines are out of order.
-const NEAR: i64 = 1_000_000_000;
-const MOST_HELD: usize = 1_000;
+/// At most `MAX_HELD` lines are out of order.
+const REORDER_NANOS: i64 = 1_000_000_000;
+const MAX_HELD: usize = 1_000;
 
 /// Maximum size, in bytes, of the log lines that are held back after a log was opened again, until it is clear
 /// whether they were read before. It is the size of the longest line.
-const MOST_HELD_BYTES: usize = 256 * 1024;
+const MAX_HELD_BYTES: usize = 256 * 1024;
 
 /// If one log can't be read this many times in a row, the Ingestor's status says that its logs are read late.
 const FAILING_FROM: u32 = 3;
 
-/// How often to check that the right to read logs is still granted. An open log goes on after the right to it is
-/// withdrawn.
-const CHECK_EVERY: Duration = Duration::from_secs(55);
+/// How often to check that the right to read logs is still granted. An open log goes on after it is withdrawn.
+const PROBE_EVERY: Duration = Duration::from_secs(55);
 
 /// How often to report again that an Ingestor selects more containers than can be followed, in milliseconds. The
 /// Ingestor's status shows each report for ten minutes, so repeated ones keep it there while it is true.
-const CROWDED_EVERY: i64 = 5 * 60 * 1_000;
+const REPORT_OVERFLOW_EVERY: i64 = 5 * 60 * 1_000;
 
 /// How long to wait when the right to read logs is missing.
 const DENIED_WAIT: Duration = Duration::from_secs(10);
@@ -98,13 +95,12 @@ pub struct Last {
 }
 
 /// Progress of a source of log lines, which is stored so that another core can continue.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lines {
     /// Only log lines that were written from this time on become events.
     pub since: Millis,
     pub last: BTreeMap<Container, Last>,
-    /// Containers that have ended for good, and of which the journal has all log lines; each with its last restart
-    /// count.
+    /// Containers that have ended for good, and of which the journal has all lines, with their last restart counts.
     pub ended: BTreeMap<Container, u32>,
     /// Number of log lines that were sent to the journal.
     pub told: u64,
@@ -155,151 +151,129 @@ pub enum Unread {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     Idle,
-    Waits(Instant),
-    Reads {
-        restarts: u32,
-        follows: bool,
-        /// Last line that had been read when the log was opened again. The API server sends some earlier lines once
-        /// more, and they are skipped up to this one. `None`: there is nothing to skip any more, or this line isn't
-        /// in the log now.
-        skip_until: Option<Mark>,
-        /// Last line that the API server has sent of this log.
-        last: Option<Mark>,
-        /// True if the API server's answer ended with an error text instead of a log line, which would begin with a
-        /// time. API servers send such a text if something fails in the middle of an answer.
-        breaks_off: bool,
-        /// Last line of the container that had been read when this log was opened; `None`: none had been read.
-        before: Option<Last>,
-    },
+    Waiting(Instant),
+    Reading(OpenLog),
 }
 
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "four facts that are true and false by themselves"
-)]
+/// State of one request for a container's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct OpenLog {
+    restarts: u32,
+    follows: bool,
+    /// Last line that had been read when the log was opened again. The API server sends some earlier lines once
+    /// more, and they are skipped up to this one. `None`: there is nothing to skip any more, or this line isn't
+    /// in the log now.
+    skip_until: Option<Mark>,
+    last_received: Option<Mark>,
+    /// True if the answer ended with a text that doesn't begin with a time. API servers send such a text if
+    /// something fails in the middle of an answer.
+    ends_with_error: bool,
+    /// Last line of the container that had been read when this log was opened.
+    read_before: Option<Last>,
+}
+
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 #[derive(Debug)]
 struct Tail {
     pod: Box<str>,
-    logged: ContainerLog,
-    /// True if the container's log is followed. At most [`MOST_CONTAINERS`] are at once; other containers wait.
-    followed: bool,
+    status: ContainerLog,
+    /// True if the container's log is followed. At most [`MAX_FOLLOWED`] are at once; other containers wait.
+    is_followed: bool,
     /// True if the Pod has appeared since the Pods were last listed from the beginning ([`Tails::relist_pods`]).
-    seen: bool,
-    /// True if the Pod has gone.
-    gone: bool,
-    stored: Option<Last>,
-    read: Option<Last>,
-    /// Restart count of the container's last run whose log was read to its end; `None`: there is none.
-    done: Option<u32>,
+    is_listed: bool,
+    is_deleted: bool,
+    last_stored: Option<Last>,
+    last_read: Option<Last>,
+    /// Restart count of the container's last run whose log was read to its end.
+    completed_run: Option<u32>,
     /// Restart count of the container's last run whose log was followed until the API server ended its answer. The
     /// log may still have more lines: the answer also ends if the connection to the container's node is lost.
     followed_to_end: Option<u32>,
     /// True if the log of the container's present run has ended after the last line that was read. If the container
     /// still runs, more lines may follow.
-    ended: bool,
+    is_at_end: bool,
     step: Step,
-    /// Lines that may be repetitions, since the log was opened again and the last line read before (`skip_until`) hasn't
-    /// come yet. If it comes, the lines held here were read before, too, and are dropped. If the log doesn't have
-    /// it any more, they are new.
-    held: Vec<Line>,
+    /// Lines that may be repetitions, since `skip_until` hasn't come yet. If it comes, they were read before, too, and
+    /// are dropped. If the log doesn't have it any more, they are new.
+    held_lines: Vec<Line>,
     failures: u32,
 }
 
-/// Decides which logs of a source's containers are read next, and which of their lines are new. The caller carries
-/// it out.
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "four facts that are true and false by themselves"
-)]
-#[derive(Debug)]
+/// Batch of log lines on its way to the journal.
+#[derive(Debug, Default)]
+struct InFlight {
+    last_lines: BTreeMap<Container, Last>,
+    count: u64,
+    /// When the oldest line was written.
+    oldest: Millis,
+}
+
+/// Decides which logs of a source's containers are read next, and which of their lines are new.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
+#[derive(Debug, Default)]
 pub struct Tails {
     /// Name of the only container whose log is followed in each Pod; `None`: all.
-    only: Option<Box<str>>,
-    lines: Lines,
+    only_container: Option<Box<str>>,
+    progress: Lines,
     tails: BTreeMap<Container, Tail>,
     buffer: Vec<Line>,
-    bytes: usize,
-    /// Batch of log lines on its way to the journal: the last line of each container, the number of lines, and when
-    /// the first was written.
-    in_flight: Option<(BTreeMap<Container, Last>, u64, Millis)>,
-    denied: bool,
-    /// True if the list of Pods is read to its end.
+    buffer_bytes: usize,
+    in_flight: Option<InFlight>,
+    is_denied: bool,
     is_pod_list_complete: bool,
     /// Time since when there are more containers than the source can follow.
-    crowded: Option<Millis>,
+    overflow_since: Option<Millis>,
     /// True if reading a log fails repeatedly.
-    failing: bool,
-    /// If true, it is checked now which log can be read next. While this is false, the next check is at the time `wakeup`.
+    is_failing: bool,
+    /// If true, it is checked now which log can be read next; otherwise at `scan_at`.
     needs_scan: bool,
-    wakeup: Option<Instant>,
-    /// When the right to read logs was last checked.
-    checked: Option<Instant>,
-    refusals: u32,
-    /// Why the journal refuses the source's log lines.
-    refused: Option<Trouble>,
+    scan_at: Option<Instant>,
+    probed_at: Option<Instant>,
+    journal_failures: u32,
+    journal_trouble: Option<Trouble>,
     /// Containers whose log lines the journal didn't take. The lines are read again, as long as they are there.
     unstored: BTreeSet<Container>,
 }
 
 impl Tails {
-    /// Creates a source of log lines that continues from the stored progress `lines`.
+    /// Creates a source of log lines that continues from the stored `progress`.
     #[must_use]
-    pub fn new(only: Option<Box<str>>, lines: Lines) -> Self {
+    pub fn new(only_container: Option<Box<str>>, progress: Lines) -> Self {
         Self {
-            only,
-            lines,
-            tails: BTreeMap::new(),
-            buffer: Vec::new(),
-            bytes: 0,
-            in_flight: None,
-            denied: false,
-            is_pod_list_complete: false,
-            crowded: None,
-            failing: false,
-            needs_scan: false,
-            wakeup: None,
-            checked: None,
-            refusals: 0,
-            refused: None,
-            unstored: BTreeSet::new(),
+            only_container,
+            progress,
+            ..Self::default()
         }
     }
-
-    // === Pods ===
 
     /// Updates the known containers by the current state of Pods, and of deleted ones.
     pub fn update_pods(&mut self, now: Now, pods: &[Object]) {
         self.needs_scan = true;
-        let since = self.lines.since.0.div_euclid(1_000);
+        let since = self.progress.since.0.div_euclid(1_000);
         for object in pods {
-            let Some(pod) = pod::read(&object.body, since) else {
+            let Some(pod) = pod::parse(&object.body, since) else {
                 continue;
             };
-            for logged in pod.logged {
-                if self
-                    .only
-                    .as_ref()
-                    .is_some_and(|only| *only != logged.container)
-                {
+            for status in pod.containers {
+                let only = self.only_container.as_ref();
+                if only.is_some_and(|only| *only != status.container) {
                     continue;
                 }
                 let container = Container {
                     pod: object.uid.clone(),
-                    name: logged.container.clone(),
+                    name: status.container.clone(),
                 };
-                self.update_container(container, &pod.name, logged, object.gone);
+                self.update_container(container, &pod.name, status, object.gone);
             }
-            self.update_pod_phase(&object.uid, pod.is_over, object.gone);
+            self.update_pod_phase(&object.uid, pod.is_finished, object.gone);
         }
         self.drop_deleted_pods(now);
     }
 
-    // === the journal ===
-
     /// Returns whether more log lines may be read. False while too many lines wait for the journal.
     #[must_use]
     pub const fn has_room(&self) -> bool {
-        self.buffer.len() < MOST_OBJECTS && self.bytes < MOST_BYTES
+        self.buffer.len() < MOST_OBJECTS && self.buffer_bytes < MOST_BYTES
     }
 
     /// Returns whether log lines were read that still have to be sent to the journal.
@@ -314,84 +288,76 @@ impl Tails {
             return None;
         }
         let lines = std::mem::take(&mut self.buffer);
-        self.bytes = 0;
-        let mut last = BTreeMap::new();
-        for Line {
-            container,
-            restarts,
-            mark,
-            ..
-        } in &lines
-        {
-            let (restarts, mark) = (*restarts, *mark);
-            last.insert(container.clone(), Last { restarts, mark });
-        }
-        let count = u64::try_from(lines.len()).unwrap_or(u64::MAX);
-        let first = lines.iter().map(|line| line.mark.millis()).min();
-        self.in_flight = Some((last, count, first.unwrap_or_default()));
+        self.buffer_bytes = 0;
+        let as_last = |line: &Line| (line.container.clone(), line.as_last());
+        let last_lines = lines.iter().map(as_last);
+        let oldest = lines.iter().map(|line| line.mark.millis()).min();
+        self.in_flight = Some(InFlight {
+            last_lines: last_lines.collect(),
+            count: lines.len() as u64,
+            oldest: oldest.unwrap_or_default(),
+        });
         Some(lines)
     }
 
-    /// Records that the journal has stored the batch of log lines, except `left_out` ones that are larger than an
-    /// event may be.
-    pub fn on_appended(&mut self, now: Now, left_out: u64) {
+    /// Records that the journal has stored the batch, except for so many lines that are `too_large` for an event.
+    pub fn on_appended(&mut self, now: Now, too_large: u64) {
         self.unstored.clear();
-        (self.refusals, self.refused) = (0, None);
-        let Some((last, count, first)) = self.in_flight.take() else {
+        (self.journal_failures, self.journal_trouble) = (0, None);
+        let Some(batch) = self.in_flight.take() else {
             return;
         };
-        if left_out > 0 {
-            self.record_gap(now, Missed::TooLarge, first);
+        if too_large > 0 {
+            self.record_gap(now, Missed::TooLarge, batch.oldest);
         }
-        self.lines.told = self.lines.told.saturating_add(count);
-        for (container, last) in last {
+        self.progress.told = self.progress.told.saturating_add(batch.count);
+        for (container, last) in batch.last_lines {
             if let Some(tail) = self.tails.get_mut(&container) {
-                tail.stored = Some(last);
-                self.lines.ended.remove(&container);
-                self.lines.last.insert(container.clone(), last);
+                tail.last_stored = Some(last);
+                self.progress.ended.remove(&container);
+                self.progress.last.insert(container.clone(), last);
                 self.unfollow_if_finished(&container);
             }
         }
         self.prune_progress();
     }
 
-    /// Handles a batch of log lines that the journal didn't take, or not all of it. All logs are read again from
-    /// the last lines that the journal has.
+    /// Handles a batch that the journal didn't take in full. All logs are read again from their last stored lines.
     pub fn on_append_failed(&mut self, now: Now, trouble: Trouble, jitter: f64) {
-        let (in_flight, _, first) = self.in_flight.take().unwrap_or_default();
+        let batch = self.in_flight.take().unwrap_or_default();
         let buffer = std::mem::take(&mut self.buffer).into_iter();
-        let in_flight = in_flight.into_keys().map(|container| (container, first));
+        let in_flight = batch.last_lines.into_keys().map(|it| (it, batch.oldest));
         let dropped = in_flight.chain(buffer.map(|line| (line.container, line.mark.millis())));
-        self.bytes = 0;
-        let mut lost = None;
+        self.buffer_bytes = 0;
+        let mut lost_since = None;
         for (container, time) in dropped {
             if self.tails.contains_key(&container) {
                 self.unstored.insert(container);
             } else {
-                lost = Some(lost.map_or(time, |lost: Millis| lost.min(time)));
+                lost_since = Some(time.min(lost_since.unwrap_or(time)));
             }
         }
-        if let Some(lost) = lost {
-            self.record_gap(now, Missed::Lines, lost);
+        if let Some(lost_since) = lost_since {
+            self.record_gap(now, Missed::Lines, lost_since);
         }
-        self.refusals = self.refusals.saturating_add(1);
-        if self.refusals >= REPORT_REFUSALS_FROM {
-            self.refused = Some(trouble);
+        self.journal_failures = self.journal_failures.saturating_add(1);
+        if self.journal_failures >= REPORT_REFUSALS_FROM {
+            self.journal_trouble = Some(trouble);
         }
-        let until = now.instant + backoff(self.refusals, WAITS, jitter);
+        let until = now.instant + backoff(self.journal_failures, FAILURE_BACKOFF, jitter);
         self.reset_refusals_if_idle();
         self.needs_scan = true;
-        let followed = self.tails.iter_mut().filter(|(_, tail)| tail.followed);
+        let followed = self.tails.iter_mut().filter(|(_, tail)| tail.is_followed);
         for (container, tail) in followed {
             // One that had ended for good may have been started again after all.
-            let done = self.lines.ended.get(container).copied();
-            (tail.read, tail.done, tail.followed_to_end) = (tail.stored, done, done);
-            (tail.ended, tail.step) = (false, Step::Waits(until));
+            let completed_run = self.progress.ended.get(container).copied();
+            (tail.last_read, tail.completed_run, tail.followed_to_end) =
+                (tail.last_stored, completed_run, completed_run);
+            (tail.is_at_end, tail.step) = (false, Step::Waiting(until));
         }
     }
 
-    /// Removes a container from `unstored`, the containers with log lines that the journal refused. It is called
-    /// once there are no such lines left to read again.
+    /// Records that a container has no lines left that the journal refused and that could be read again.
     fn clear_unstored(&mut self, container: &Container) {
         if self.unstored.remove(container) {
             self.reset_refusals_if_idle();
@@ -403,7 +369,7 @@ impl Tails {
     fn reset_refusals_if_idle(&mut self) {
         let is_idle = self.buffer.is_empty() && self.in_flight.is_none();
         if is_idle && self.unstored.is_empty() {
-            (self.refusals, self.refused) = (0, None);
+            (self.journal_failures, self.journal_trouble) = (0, None);
         }
     }
 
@@ -411,32 +377,28 @@ impl Tails {
     #[must_use]
     pub fn standing(&self) -> FeedState {
         // A right that no log needs isn't asked for, so that nobody would see it granted.
-        let is_denied = self.denied
-            && self
-                .tails
-                .values()
-                .any(|tail| tail.next_run_to_read().is_some());
-        match &self.refused {
+        let has_unread = |tail: &Tail| tail.next_run_to_read().is_some();
+        let is_denied = self.is_denied && self.tails.values().any(has_unread);
+        match &self.journal_trouble {
             _ if is_denied => FeedState::Stands(Trouble::Forbidden("get")),
             Some(refused) => FeedState::Stands(refused.clone()),
-            None if self.failing || self.refusals > 0 => FeedState::CatchesUp,
+            None if self.is_failing || self.journal_failures > 0 => FeedState::CatchesUp,
             None => FeedState::Follows,
         }
     }
 
-    /// Returns for each container the last log line that is in the journal. It also has the number of lines that
-    /// were sent, and of periods in which some may have been missed.
+    /// Returns for each container the last log line that is in the journal, and the counts of lines and gaps.
     #[must_use]
     pub const fn progress(&self) -> &Lines {
-        &self.lines
+        &self.progress
     }
 
     /// Records that log lines written after `since` may be missing in the journal.
     fn record_gap(&mut self, now: Now, missed: Missed, since: Millis) {
-        self.lines.gaps = self.lines.gaps.saturating_add(1);
-        self.lines.gap = Some(Gap {
+        self.progress.gaps = self.progress.gaps.saturating_add(1);
+        self.progress.gap = Some(Gap {
             missed,
-            since: since.clamp(self.lines.since.min(now.wall), now.wall),
+            since: since.clamp(self.progress.since.min(now.wall), now.wall),
             until: now.wall,
         });
     }
@@ -449,6 +411,11 @@ impl Mark {
 }
 
 impl Line {
+    const fn as_last(&self) -> Last {
+        let (restarts, mark) = (self.restarts, self.mark);
+        Last { restarts, mark }
+    }
+
     /// Returns the id of the event that this log line becomes.
     #[must_use]
     pub fn id(&self) -> String {

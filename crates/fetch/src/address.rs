@@ -79,11 +79,11 @@ pub fn check(address: IpAddr, allowed: &[IpNet]) -> Result<(), &'static str> {
     if is_in(address, allowed) {
         return Ok(());
     }
-    let special = match meant(address) {
-        IpAddr::V4(address) => named(&V4, |network| network.contains(&address)),
+    let special = match to_canonical(address) {
+        IpAddr::V4(address) => range_name(&V4, |network| network.contains(&address)),
         IpAddr::V6(Ipv6Addr::LOCALHOST) => Some(LOOPBACK),
         IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Some(UNSPECIFIED),
-        IpAddr::V6(address) => named(&V6, |network| network.contains(&address))
+        IpAddr::V6(address) => range_name(&V6, |network| network.contains(&address))
             .or_else(|| (!GLOBAL.contains(&address)).then_some(RESERVED)),
     };
     special.map_or(Ok(()), Err)
@@ -91,17 +91,22 @@ pub fn check(address: IpAddr, allowed: &[IpNet]) -> Result<(), &'static str> {
 
 /// Returns whether one of the networks contains the address.
 pub(crate) fn is_in(address: IpAddr, networks: &[IpNet]) -> bool {
-    let meant = meant(address);
-    let has = |network: &IpNet| network.contains(&address) || network.contains(&meant);
-    networks.iter().any(has)
+    let canonical = to_canonical(address);
+    let contains = |network: &IpNet| network.contains(&address) || network.contains(&canonical);
+    networks.iter().any(contains)
 }
 
-fn named<N>(table: &[(N, &'static str)], has: impl Fn(&N) -> bool) -> Option<&'static str> {
-    let mut all = table.iter();
-    all.find(|(network, _)| has(network)).map(|(_, name)| *name)
+/// Returns the name of the first range in `ranges` whose network `contains` accepts.
+fn range_name<N>(
+    ranges: &[(N, &'static str)],
+    contains: impl Fn(&N) -> bool,
+) -> Option<&'static str> {
+    let range = ranges.iter().find(|(network, _)| contains(network));
+    range.map(|(_, name)| *name)
 }
 
-fn meant(address: IpAddr) -> IpAddr {
+/// Returns the IPv4 address inside an IPv4-mapped or NAT64 address, and any other address as it is.
+fn to_canonical(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V6(v6) if NAT64.contains(&v6) => {
             let [.., a, b, c, d] = v6.octets();
@@ -115,132 +120,67 @@ fn meant(address: IpAddr) -> IpAddr {
 mod tests {
     use super::*;
 
+    /// Asserts the range of addresses, which are separated by spaces. `None`: they are public.
+    fn assert_range(range: Option<&str>, addresses: &str) {
+        for text in addresses.split(' ') {
+            assert_eq!(check(text.parse().unwrap(), &[]).err(), range, "{text}");
+        }
+    }
+
     #[test]
-    #[expect(clippy::too_many_lines, reason = "a table, a row per range")]
-    fn only_public_addresses_are_allowed() {
-        for (range, addresses) in [
-            (
-                None,
-                &[
-                    "1.1.1.1",
-                    "9.255.255.255",
-                    "11.0.0.0",
-                    "34.118.223.255",
-                    "34.118.240.0",
-                    "100.63.255.255",
-                    "100.128.0.0",
-                    "126.0.0.1",
-                    "128.0.0.0",
-                    "169.253.255.255",
-                    "169.255.0.0",
-                    "172.15.255.255",
-                    "172.32.0.0",
-                    "192.0.1.0",
-                    "192.167.0.1",
-                    "192.169.0.0",
-                    "198.17.255.255",
-                    "198.20.0.0",
-                    "223.255.255.255",
-                    "2606:4700::1111",
-                    "2a00:1450::1",
-                    "::ffff:1.1.1.1",
-                    "64:ff9b::101:101",
-                    "2001:200::1",
-                ][..],
-            ),
-            (
-                Some(PRIVATE),
-                &[
-                    "10.0.0.0",
-                    "10.255.255.255",
-                    "34.118.224.1",
-                    "34.118.239.255",
-                    "172.16.0.1",
-                    "172.31.255.255",
-                    "192.168.0.1",
-                    "::ffff:10.0.0.1",
-                    "64:ff9b::10.0.0.1",
-                    "64:ff9b::192.168.1.1",
-                ],
-            ),
-            (
-                Some(LOOPBACK),
-                &[
-                    "127.0.0.1",
-                    "127.255.255.255",
-                    "::1",
-                    "::ffff:127.0.0.1",
-                    "64:ff9b::7f00:1",
-                ],
-            ),
-            (
-                Some(LINK_LOCAL),
-                &[
-                    "169.254.0.1",
-                    "169.254.169.254",
-                    "fe80::1",
-                    "febf::1",
-                    "::ffff:169.254.169.254",
-                    "64:ff9b::169.254.169.254",
-                ],
-            ),
-            (Some(UNIQUE_LOCAL), &["fc00::1", "fd00:ec2::254", "fdff::1"]),
-            (
-                Some(SHARED),
-                &["100.64.0.0", "100.100.100.200", "100.127.255.255"],
-            ),
-            (
-                Some(MULTICAST),
-                &["224.0.0.1", "239.255.255.255", "ff02::1"],
-            ),
-            (
-                Some(UNSPECIFIED),
-                &["0.0.0.0", "0.1.2.3", "::", "::ffff:0.0.0.0", "64:ff9b::"],
-            ),
-            (
-                Some(DOCUMENTED),
-                &[
-                    "192.0.2.1",
-                    "198.51.100.1",
-                    "203.0.113.1",
-                    "2001:db8::1",
-                    "3fff::1",
-                ],
-            ),
-            (
-                Some(RESERVED),
-                &[
-                    "168.63.129.16",
-                    "192.0.0.192",
-                    "192.88.99.1",
-                    "198.18.0.1",
-                    "198.19.255.255",
-                    "240.0.0.1",
-                    "255.255.255.255",
-                    "::10.0.0.1",
-                    "::2",
-                    "64:ff9b:1::1",
-                    "100::1",
-                    "2001::1",
-                    "2001:1::1",
-                    "2002:a00:1::",
-                    "5f00::1",
-                    "fec0::1",
-                    "4000::1",
-                ],
-            ),
+    fn neighbours_of_special_ranges_are_public() {
+        for addresses in [
+            "1.1.1.1 ::ffff:1.1.1.1 64:ff9b::101:101",
+            "9.255.255.255 11.0.0.0",
+            "34.118.223.255 34.118.240.0",
+            "100.63.255.255 100.128.0.0",
+            "126.0.0.1 128.0.0.0",
+            "169.253.255.255 169.255.0.0",
+            "172.15.255.255 172.32.0.0",
+            "192.0.1.0 192.167.0.1 192.169.0.0",
+            "198.17.255.255 198.20.0.0",
+            "223.255.255.255",
+            "2001:200::1 2606:4700::1111 2a00:1450::1",
         ] {
-            for text in addresses {
-                let address: IpAddr = text.parse().unwrap();
-                assert_eq!(check(address, &[]).err(), range, "{text}");
-            }
+            assert_range(None, addresses);
+        }
+    }
+
+    #[test]
+    fn special_ranges_are_refused() {
+        for (range, addresses) in [
+            (PRIVATE, "10.0.0.0 10.255.255.255"),
+            (PRIVATE, "::ffff:10.0.0.1 64:ff9b::10.0.0.1"),
+            (PRIVATE, "34.118.224.1 34.118.239.255"),
+            (PRIVATE, "172.16.0.1 172.31.255.255"),
+            (PRIVATE, "192.168.0.1 64:ff9b::192.168.1.1"),
+            (LOOPBACK, "127.0.0.1 127.255.255.255"),
+            (LOOPBACK, "::1 ::ffff:127.0.0.1 64:ff9b::7f00:1"),
+            (LINK_LOCAL, "169.254.0.1 169.254.169.254"),
+            (LINK_LOCAL, "::ffff:169.254.169.254"),
+            (LINK_LOCAL, "64:ff9b::169.254.169.254"),
+            (LINK_LOCAL, "fe80::1 febf::1"),
+            (UNIQUE_LOCAL, "fc00::1 fd00:ec2::254 fdff::1"),
+            (SHARED, "100.64.0.0 100.100.100.200 100.127.255.255"),
+            (MULTICAST, "224.0.0.1 239.255.255.255 ff02::1"),
+            (UNSPECIFIED, "0.0.0.0 0.1.2.3 :: ::ffff:0.0.0.0 64:ff9b::"),
+            (DOCUMENTED, "192.0.2.1 198.51.100.1 203.0.113.1"),
+            (DOCUMENTED, "2001:db8::1 3fff::1"),
+            (RESERVED, "168.63.129.16 192.0.0.192 192.88.99.1"),
+            (RESERVED, "198.18.0.1 198.19.255.255"),
+            (RESERVED, "240.0.0.1 255.255.255.255"),
+            (RESERVED, "::10.0.0.1 ::2 64:ff9b:1::1 100::1"),
+            (RESERVED, "2001::1 2001:1::1 2002:a00:1::"),
+            (RESERVED, "4000::1 5f00::1 fec0::1"),
+        ] {
+            assert_range(Some(range), addresses);
         }
     }
 
     #[test]
     fn listed_network_is_allowed_in_every_form() {
         let allowed = ["10.1.0.0/16", "fd12::/32"].map(|text| text.parse().unwrap());
-        for (text, right) in [
+        for (text, is_allowed) in [
             ("10.1.2.3", true),
             ("::ffff:10.1.2.3", true),
             ("64:ff9b::10.1.2.3", true),
@@ -250,7 +190,7 @@ mod tests {
             ("127.0.0.1", false),
         ] {
             let address: IpAddr = text.parse().unwrap();
-            assert_eq!(check(address, &allowed).is_ok(), right, "{text}");
+            assert_eq!(check(address, &allowed).is_ok(), is_allowed, "{text}");
         }
     }
 }

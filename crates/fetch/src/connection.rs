@@ -14,8 +14,7 @@ use tokio_util::either::Either;
 
 use crate::Error;
 
-/// Maximum size of a response's header, in bytes.
-const HEADER: usize = 64 * 1_024;
+const MAX_HEADER_BYTES: usize = 64 * 1_024;
 
 pub(crate) type Socket = Either<TcpStream, TlsStream<TcpStream>>;
 
@@ -40,7 +39,7 @@ impl fmt::Debug for Connection {
 impl Connection {
     pub(crate) async fn new(socket: Socket) -> hyper::Result<Self> {
         let (sender, connection) = http1::Builder::new()
-            .max_buf_size(HEADER)
+            .max_buf_size(MAX_HEADER_BYTES)
             .handshake(TokioIo::new(socket))
             .await?;
         let driver = connection.then(|_closed| std::future::pending()).boxed();
@@ -63,7 +62,7 @@ impl Connection {
     }
 
     /// Reads the body of a response from `host`, up to `limit` bytes.
-    pub(crate) async fn read(
+    pub(crate) async fn read_body(
         &mut self,
         response: Response<Incoming>,
         method: &Method,
@@ -83,16 +82,13 @@ impl Connection {
                 Ok(Response::from_parts(head, Bytes::new()))
             }
             Err(error) if error.is::<LengthLimitError>() => Err(Error::TooLarge { host, limit }),
-            Err(error) => Err(match error.downcast::<hyper::Error>() {
-                Ok(source) => Error::Http {
-                    host,
-                    source: *source,
-                },
-                Err(other) => Error::Connect {
-                    host,
-                    source: io::Error::other(other),
-                },
-            }),
+            Err(error) => match error.downcast().map(|source| *source) {
+                Ok(source) => Err(Error::Http { host, source }),
+                Err(other) => {
+                    let source = io::Error::other(other);
+                    Err(Error::Connect { host, source })
+                }
+            },
         }
     }
 }

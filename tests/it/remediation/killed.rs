@@ -18,27 +18,30 @@ use super::world::{Team, World, config_map, remediation};
 /// Number of simulated cores that the test kills at the same time.
 const AT_ONCE: usize = 8;
 
-/// Moment at which a simulated core dies: at its API request number `call`. `is_done`: the API server still
+/// Moment at which a simulated core dies: at its API request number `call`. `is_executed`: the API server still
 /// executes this request, but the core gets no answer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Death {
     pub(super) call: usize,
-    pub(super) is_done: bool,
+    pub(super) is_executed: bool,
 }
 
 /// Record of the API requests that the simulated cores of one namespace have sent.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     calls: AtomicUsize,
-    /// Number of changes that the API server has made to the object that the remediation is to change. It must be 1
-    /// in the end.
+    /// Number of changes that the API server has made to the remediation's target.
     changes: AtomicUsize,
     pub(super) dead: CancellationToken,
 }
 
-/// Returns a Kubernetes client for a simulated core, which dies at the moment `death`. From then on, none of its
-/// requests is answered.
-fn mortal(inner: Client, team: &Team, death: Option<Death>, requests: &Arc<Requests>) -> Client {
+/// Returns a Kubernetes client for a simulated core. From the moment `death` on, none of its requests is answered.
+fn dying_client(
+    inner: Client,
+    team: &Team,
+    death: Option<Death>,
+    requests: &Arc<Requests>,
+) -> Client {
     let (home, requests) = (format!("/namespaces/{}/", team.name), Arc::clone(requests));
     let service = tower::service_fn(move |request: Request<Body>| {
         let (inner, home, requests) = (inner.clone(), home.clone(), Arc::clone(&requests));
@@ -46,27 +49,23 @@ fn mortal(inner: Client, team: &Team, death: Option<Death>, requests: &Arc<Reque
             let (head, body) = request.into_parts();
             let body = body.collect_bytes().await.unwrap();
             let uri = head.uri.to_string();
-            let counts = death.is_some() && uri.contains(&home);
-            let call = if counts {
-                requests.calls.fetch_add(1, Ordering::SeqCst) + 1
-            } else {
-                0
-            };
-            let dies = death.filter(|death| death.call == call);
-            if dies.is_some_and(|death| !death.is_done) {
+            let dies = death.filter(|death| {
+                uri.contains(&home)
+                    && requests.calls.fetch_add(1, Ordering::SeqCst) + 1 == death.call
+            });
+            if dies.is_some_and(|death| !death.is_executed) {
                 requests.dead.cancel();
             }
             if death.is_some() && requests.dead.is_cancelled() {
                 std::future::pending::<()>().await;
             }
-            let is_trial = uri.contains("dryRun")
+            let is_dry_run = uri.contains("dryRun")
                 || String::from_utf8_lossy(&body).contains(r#""dryRun":["All"]"#);
             let is_change = [Method::PATCH, Method::DELETE].contains(&head.method)
                 && !uri.contains("zen.watcher.io")
-                && !is_trial;
-            let answer = inner
-                .send(Request::from_parts(head, body.to_vec().into()))
-                .await?;
+                && !is_dry_run;
+            let request = Request::from_parts(head, body.to_vec().into());
+            let answer = inner.send(request).await?;
             if is_change && answer.status().is_success() {
                 requests.changes.fetch_add(1, Ordering::SeqCst);
             }
@@ -90,17 +89,17 @@ pub(super) async fn with_dying_core(
     let requests = Arc::new(Requests::default());
     let core = |death| {
         let client = world.cluster.client(&User::core()).unwrap();
-        World::core_with(mortal(client, team, death, &requests), team)
+        World::core_with(dying_client(client, team, death, &requests), team)
     };
     let first = core(Some(death));
-    let goes_on = async {
+    let takeover = async {
         requests.dead.cancelled().await;
         drop(first);
         let _second = core(None);
         std::future::pending::<()>().await;
     };
     tokio::select! {
-        () = goes_on => {}
+        () = takeover => {}
         _ = ends => {}
     }
     requests
@@ -113,13 +112,11 @@ pub(super) async fn die_at_every_call(
     case: impl AsyncFn(String, Death) -> bool,
 ) -> [usize; 2] {
     let mut rounds = [0, 0];
-    for (is_done, round) in [false, true].into_iter().zip(&mut rounds) {
+    for (is_executed, round) in [false, true].into_iter().zip(&mut rounds) {
         loop {
             let one = |call| {
-                case(
-                    format!("{prefix}-{is_done}-{call}"),
-                    Death { call, is_done },
-                )
+                let namespace = format!("{prefix}-{is_executed}-{call}");
+                case(namespace, Death { call, is_executed })
             };
             let calls = *round * AT_ONCE + 1..=(*round + 1) * AT_ONCE;
             *round += 1;
@@ -143,14 +140,13 @@ async fn deployment(team: &Team) {
             "template": { "metadata": { "labels": labels }, "spec": { "containers": [container] } },
         },
     });
-    team.create(&object).await.unwrap();
+    team.create(&object).await;
     let status = json!({ "status": { "observedGeneration": 1_000 } });
     let path = "apps/v1/deployments/colors/status";
     team.patch(path, &status).await.unwrap();
 }
 
-/// Kills a core while it executes a remediation, and starts another one. Returns whether the first core reached the
-/// request at which it dies.
+/// Kills a core during a remediation, and starts another one. Returns whether the first one got as far as `death`.
 async fn survives(world: &World, name: &str, action: &Value, death: Death) -> bool {
     let team = world.namespace(name).await;
     let mut object = remediation("one", action);
@@ -159,13 +155,13 @@ async fn survives(world: &World, name: &str, action: &Value, death: Death) -> bo
         object["spec"]["target"]["apiVersion"] = "apps/v1".into();
         object["spec"]["target"]["kind"] = "Deployment".into();
     } else {
-        team.create(&config_map()).await.unwrap();
+        team.create(&config_map()).await;
     }
-    team.create(&object).await.unwrap();
+    team.create(&object).await;
     let ends = async {
-        let shown = team.until("one", "Proposed").await;
-        team.approve("one", &shown, "admin").await.unwrap();
-        team.until("one", "Succeeded").await;
+        let shown = team.until_phase("one", "Proposed").await;
+        team.approve("one", &shown).await;
+        team.until_phase("one", "Succeeded").await;
     };
     let requests = with_dying_core(world, &team, death, ends).await;
     let changes = requests.changes.load(Ordering::SeqCst);

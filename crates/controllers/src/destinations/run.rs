@@ -1,5 +1,4 @@
-//! Runs the loop of one Destination: it follows Observations, has a gateway send them, and remembers up to which
-//! one all are sent.
+//! Runs the loop of one Destination: it follows Observations, has a gateway send them, and remembers how far it is.
 
 use std::{
     sync::Arc,
@@ -10,9 +9,10 @@ use ::delivery::{
     Batching, Choice, Item, Outbox, Rejection, Rules,
     answer::{Verdict, postponed, verdict, wait},
 };
-use ::feed::{Scope, Trouble, WatchPosition};
+use ::feed::{Progress, Scope, Trouble, WatchPosition};
 use bytes::Bytes;
 use futures::{FutureExt as _, future::BoxFuture};
+use kube::ResourceExt as _;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
@@ -20,6 +20,7 @@ use super::{
     Common,
     memory::QueueShare,
     metrics::Name,
+    report::StatusWrite,
     status::{SendingState, SentUpTo},
 };
 use crate::{
@@ -27,7 +28,7 @@ use crate::{
     sources::ACCOUNT,
 };
 use api::{
-    Destination, DestinationSpec,
+    Destination,
     destination::{ANSWER, Refusals},
     observation::Severity,
 };
@@ -35,12 +36,12 @@ use base::{
     Bucket, IngestorUid, LogId, Millis,
     wait::{optional, sleep_until},
 };
-use informer::{Informer, InformerEvent, SharedWatches};
+use informer::{Informer, InformerEvent};
 use journal::{
     batch::NotTaken,
     outgoing::{Answer, NotSent, Sending},
 };
-use ops::kube::{accounts, call, failure::Failure};
+use ops::kube::{accounts, call};
 use resources::objects::{self, Objects};
 
 /// Longest time between an Observation's creation timestamp and its appearance in a list of the API server.
@@ -54,8 +55,9 @@ pub(super) const POLL_EVERY: Duration = Duration::from_millis(200);
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Number of successive failures from which a Destination's status reports them. Fewer mostly end by themselves.
-const REPORT_FROM: u32 = 3;
+const REPORT_FAILURES_FROM: u32 = 3;
 
+/// The gateway's journal, the number of Observations in the message, and the answer.
 type SendResult = (LogId, u64, Result<Answer, NotSent>);
 
 pub(super) struct DestinationLoop {
@@ -70,19 +72,19 @@ pub(super) struct DestinationLoop {
     pub(super) state: SendingState,
     pub(super) informer: Informer,
     outbox: Outbox<SentUpTo>,
-    share: QueueShare,
-    choice: GatewayChoice,
-    /// Creation time of the newest Observation up to which all were read. While a list of Observations is read, the
-    /// next field has the time from before that list.
-    newest: Millis,
-    before_list: Option<Millis>,
-    /// When to ask a gateway again whether it can send to the Destination, and how often in a row it couldn't.
-    check: (Option<Instant>, u32),
+    queue_share: QueueShare,
+    gateway_choice: GatewayChoice,
+    /// Creation time of the newest Observation up to which all were read.
+    newest_read: Millis,
+    /// Value of `newest_read` before the list that is being read.
+    newest_before_list: Option<Millis>,
+    /// When to ask a gateway again whether it can send to the Destination.
+    probe_at: Option<Instant>,
+    probe_failures: u32,
     sending: Option<BoxFuture<'static, SendResult>>,
-    pub(super) writing: Option<BoxFuture<'static, Result<Destination, Failure>>>,
-    /// When the Destination's status was last written. It is next checked for changes at the time `not_before`.
-    pub(super) written: Instant,
-    pub(super) not_before: Instant,
+    pub(super) writing: Option<StatusWrite>,
+    pub(super) written_at: Instant,
+    pub(super) next_status_check: Instant,
 }
 
 /// Sends the Observations of one Destination until `stop` is cancelled.
@@ -93,9 +95,7 @@ pub(super) async fn run(
     cached: Destination,
     stop: CancellationToken,
 ) {
-    let meta = &cached.metadata;
-    let text = |text: &Option<String>| text.clone().unwrap_or_default();
-    let name = [text(&meta.namespace), text(&meta.name)];
+    let name = [cached.namespace().unwrap_or_default(), cached.name_any()];
     // The watch may not show yet what the core before this one has written.
     let stored = loop {
         match call::get::<Destination>(&context.client, Some(&name[0]), &name[1]).await {
@@ -105,49 +105,38 @@ pub(super) async fn run(
         }
     };
     let mut run = DestinationLoop::new(context, common, uid, name, stored);
-    stop.run_until_cancelled(run.follow()).await;
+    stop.run_until_cancelled(run.run_forever()).await;
     Box::pin(run.write_final_status()).await;
 }
 
 /// Creates an informer for the Observations after the position in the Destination's status. Where possible, the API
 /// server leaves out the Observations of too low a severity.
-fn new_informer(
-    context: &Context,
-    watches: SharedWatches,
-    namespace: &str,
-    state: &SendingState,
-    spec: &DestinationSpec,
-) -> Informer {
-    let less = [
+fn new_informer(context: &Context, destination: &Destination, progress: Progress) -> Informer {
+    let spec = &destination.spec;
+    let namespace = destination.namespace().unwrap_or_default();
+    let severities = [
         (Severity::High, "high"),
         (Severity::Medium, "medium"),
         (Severity::Low, "low"),
         (Severity::Info, "info"),
     ];
+    // An Observation of any severity may resolve an incident.
     let pager = spec.pager_duty.as_ref();
-    let takes_all = pager.is_some_and(|pager| pager.resolve_if.is_some());
-    let less = less
+    let needs_all = pager.is_some_and(|pager| pager.resolve_if.is_some());
+    let exclusions: Vec<String> = severities
         .iter()
-        .filter(|(one, _)| !takes_all && *one > spec.min_severity);
-    let fields: Vec<String> = less
-        .map(|(_, word)| format!("spec.severity!={word}"))
+        .filter(|(severity, _)| !needs_all && *severity > spec.min_severity)
+        .map(|(_, label)| format!("spec.severity!={label}"))
         .collect();
-    let namespace_only = (!spec.all_namespaces).then(|| namespace.to_owned());
-    let which = observations::selector(namespace_only, fields.join(","));
-    let (objects, scope) = if spec.all_namespaces {
-        let users = accounts::users(context.core_account(), ACCOUNT, namespace);
-        (
-            Objects::new(context.client.clone(), which, users),
-            Scope::Everywhere,
-        )
+    let (client, fields) = (context.client.clone(), exclusions.join(","));
+    if spec.all_namespaces {
+        let users = accounts::users(context.core_account(), ACCOUNT, &namespace);
+        let objects = Objects::new(client, observations::selector(None, fields), users);
+        Informer::new(observations::feed(Scope::Everywhere, progress), objects)
     } else {
-        (
-            Objects::own(context.client.clone(), which),
-            Scope::Namespace,
-        )
-    };
-    let feed = observations::feed(scope, state.reached.progress.clone());
-    Informer::new(feed, objects).sharing(watches)
+        let objects = Objects::own(client, observations::selector(Some(namespace), fields));
+        Informer::new(observations::feed(Scope::Namespace, progress), objects)
+    }
 }
 
 impl DestinationLoop {
@@ -162,39 +151,32 @@ impl DestinationLoop {
         let rules = match Rules::new(&stored.spec) {
             Ok(rules) if stored.spec.enabled => Some(rules),
             Ok(_) => {
-                state.ready = ConditionState::new(false, "Disabled", "spec.enabled is false");
+                state.ready = ConditionState::not_ok("Disabled", "spec.enabled is false");
                 None
             }
             Err((field, error)) => {
                 let why = format!("spec.{field}: {error}");
-                state.accepted = ConditionState::new(false, "InvalidExpression", why);
-                state.ready = ConditionState::new(
-                    false,
-                    "InvalidExpression",
-                    "nothing is sent until the spec is valid",
-                );
+                state.accepted = ConditionState::not_ok("InvalidExpression", why);
+                let why = "nothing is sent until the spec is valid";
+                state.ready = ConditionState::not_ok("InvalidExpression", why);
                 None
             }
         };
         let now = context.clock.instant();
+        let informer = new_informer(&context, &stored, state.sent_up_to.progress.clone());
         Self {
-            informer: new_informer(
-                &context,
-                common.watches.clone(),
-                &name[0],
-                &state,
-                &stored.spec,
-            ),
+            informer: informer.sharing(common.watches.clone()),
             outbox: Outbox::new(Batching::for_spec(&stored.spec)),
-            share: QueueShare::new(Arc::clone(&common.queued)),
-            choice: GatewayChoice::new(uid.clone(), state.log),
-            newest: state.reached.newest,
-            before_list: None,
-            check: (Some(now), 0),
+            queue_share: QueueShare::new(Arc::clone(&common.queued_bytes)),
+            gateway_choice: GatewayChoice::new(uid.clone(), state.log),
+            newest_read: state.sent_up_to.newest,
+            newest_before_list: None,
+            probe_at: Some(now),
+            probe_failures: 0,
             sending: None,
             writing: None,
-            written: now,
-            not_before: now,
+            written_at: now,
+            next_status_check: now,
             context,
             common,
             uid,
@@ -205,68 +187,63 @@ impl DestinationLoop {
         }
     }
 
-    async fn follow(&mut self) {
+    async fn run_forever(&mut self) {
         let clock = Arc::clone(&self.context.clock);
         loop {
             let now = self.context.now();
-            let is_open = self.rules.is_some();
-            let free = self.share.update(self.outbox.bytes());
-            let room = is_open && self.outbox.has_room(free);
-            let sends = if is_open {
-                self.send_if_due(now.instant)
-            } else {
-                None
-            };
-            if room {
+            let is_enabled = self.rules.is_some();
+            let free_bytes = self.queue_share.update(self.outbox.bytes());
+            let has_room = is_enabled && self.outbox.has_room(free_bytes);
+            let send_at = is_enabled.then(|| self.send_if_due(now.instant)).flatten();
+            if has_room {
                 self.informer.ask(now.instant);
             }
             let wakeups = [
-                sends,
+                send_at,
                 self.write_status_if_due(now),
-                self.informer.feed.next_wakeup().filter(|_| room),
+                self.informer.feed.next_wakeup().filter(|_| has_room),
                 // The queues of other Destinations may get shorter.
-                (is_open && !room).then(|| now.instant + POLL_EVERY),
+                (is_enabled && !has_room).then(|| now.instant + POLL_EVERY),
                 self.outbox.next_wakeup(now.instant),
             ];
             let wakeups = wakeups.into_iter().flatten().min();
             tokio::select! {
-                event = self.informer.next(room) => self.on_informer_event(event),
-                sent = optional(&mut self.sending) => self.on_answer(sent),
+                event = self.informer.next(has_room) => self.on_informer_event(event),
+                result = optional(&mut self.sending) => self.on_answer(result),
                 written = optional(&mut self.writing) => self.on_status_written(written),
                 () = sleep_until(&*clock, wakeups) => {}
             }
         }
     }
 
-    // === from the API server ===
-
+    /// Queues the Observations that an event of the informer brings, and marks the position after them.
     fn on_informer_event(&mut self, event: InformerEvent) {
         let now = self.context.now();
         let is_list = matches!(event, InformerEvent::Answer(objects::Answer::Listed(..)));
         if is_list {
-            self.before_list.get_or_insert(self.newest);
+            self.newest_before_list.get_or_insert(self.newest_read);
         }
         let event = observations::ignore_updates(event);
         self.informer.take(event, now, rand::random());
-        let first = match &self.informer.feed.progress().place {
+        let list_version = match &self.informer.feed.progress().place {
             Some(WatchPosition::Within(list)) => list.first,
             Some(WatchPosition::After(_)) | None => None,
         };
         if let Some(objects) = self.informer.feed.take_batch() {
             for object in objects {
                 // A late page may be newer than its list. What else is as new comes only after the list.
-                let is_ahead = first.is_some_and(|first| object.version > first);
+                let is_ahead = list_version.is_some_and(|version| object.version > version);
                 self.enqueue(object.body, is_list, is_ahead);
             }
             self.informer.feed.on_appended(now, 0);
         }
         let progress = self.informer.feed.progress().clone();
         if !matches!(progress.place, Some(WatchPosition::Within(_))) {
-            self.before_list = None;
+            self.newest_before_list = None;
         }
         self.outbox.mark_position(SentUpTo {
             progress,
-            newest: self.before_list.unwrap_or(self.newest),
+            newest: self.newest_before_list.unwrap_or(self.newest_read),
         });
         self.update_progress();
     }
@@ -281,20 +258,20 @@ impl DestinationLoop {
                 return;
             }
         };
-        let made = Millis(item.made());
-        let earliest = self.before_list.map_or(0, |newest| newest.0);
+        let created_at = Millis(item.made());
+        let earliest = self.newest_before_list.map_or(0, |newest| newest.0);
         let earliest = earliest - i64::try_from(VISIBLE_WITHIN.as_millis()).unwrap_or(i64::MAX);
-        if is_list && made.0 <= earliest {
+        if is_list && created_at.0 <= earliest {
             return;
         }
         if !is_ahead {
-            self.newest = self.newest.max(made);
+            self.newest_read = self.newest_read.max(created_at);
         }
         let Some(rules) = &self.rules else { return };
         let (choice, mistake) = rules.choose(&item);
         if let Some(mistake) = mistake {
             let why = format!("the spec is in force, but {mistake}");
-            self.state.accepted = ConditionState::new(true, "ExpressionErrors", why);
+            self.state.accepted = ConditionState::ok("ExpressionErrors", why);
         }
         match choice {
             Choice::Send => self.outbox.put(item),
@@ -307,26 +284,24 @@ impl DestinationLoop {
     }
 
     fn update_progress(&mut self) {
-        if let Some(reached) = self.outbox.take_progress() {
-            self.state.reached = reached;
+        if let Some(sent_up_to) = self.outbox.take_progress() {
+            self.state.sent_up_to = sent_up_to;
         }
     }
 
-    // === to the receiver ===
-
     /// Asks a gateway to send the next message to the Destination, if one is due. Returns when to try again.
     fn send_if_due(&mut self, now: Instant) -> Option<Instant> {
-        let checks = self.check.0.filter(|_| !self.outbox.has_pending());
-        let is_due = self.outbox.is_due(now) || checks.is_some_and(|at| at <= now);
+        let probe_at = self.probe_at.filter(|_| !self.outbox.has_pending());
+        let is_due = self.outbox.is_due(now) || probe_at.is_some_and(|at| at <= now);
         if self.sending.is_some() || !is_due {
-            return checks.filter(|at| *at > now);
+            return probe_at.filter(|at| *at > now);
         }
         let ownership = &self.context.ownership;
         let owner = ownership.owner(Bucket::of(&self.uid));
         let Some((holder, epoch)) = owner.filter(|_| ownership.may_write()) else {
             return Some(now + POLL_EVERY);
         };
-        let gateway = match self.choice.choose(&self.context, || true) {
+        let gateway = match self.gateway_choice.choose(&self.context, || true) {
             Ok(gateway) => gateway,
             Err(trouble) => {
                 self.report_no_gateway(trouble);
@@ -359,71 +334,72 @@ impl DestinationLoop {
         let message = match trouble {
             Trouble::OldGateway(_) => NotSent::Unsupported.to_string(),
             Trouble::NoGateway(why) => why,
-            other @ (Trouble::Forbidden(_)
+            Trouble::Forbidden(_)
             | Trouble::NoKind
             | Trouble::Unwatchable
             | Trouble::NoNamespace
             | Trouble::Refused(_)
             | Trouble::Lost(_)
             | Trouble::Full(_)
-            | Trouble::NoMapping(_)) => format!("{other:?}"),
+            | Trouble::NoMapping(_) => format!("{trouble:?}"),
         };
-        self.set_ready(ConditionState::new(false, "GatewayUnavailable", message));
+        self.set_ready(ConditionState::not_ok("GatewayUnavailable", message));
         self.mark_behind();
     }
 
     fn mark_behind(&mut self) {
         let now = self.context.now().wall;
-        self.state.behind.get_or_insert(now);
+        self.state.behind_since.get_or_insert(now);
     }
 
-    fn on_answer(&mut self, (log, count, sent): SendResult) {
+    /// Processes a gateway's answer to a message or a probe: updates the queue, the counts and the condition `Ready`.
+    fn on_answer(&mut self, (log, count, result): SendResult) {
         let now = self.context.now().instant;
-        let is_check = count == 0;
-        let (verdict, asked, condition) = match sent {
+        let is_probe = count == 0;
+        let (verdict, retry_after, condition) = match result {
             Ok(answer) => {
                 let verdict = verdict(answer.status);
-                let condition = Self::ready_after_answer(verdict, &answer, is_check);
-                let asked = postponed(answer.status, answer.retry_after);
-                self.state.to = Some(answer.host);
-                (verdict, asked, condition)
+                let condition = Self::ready_after_answer(verdict, &answer, is_probe);
+                let retry_after = postponed(answer.status, answer.retry_after);
+                self.state.host = Some(answer.host);
+                (verdict, retry_after, condition)
             }
-            Err(NotSent::Held { reason, message }) => (
-                Verdict::Failed,
-                None,
-                ConditionState::new(false, &reason, message),
-            ),
+            Err(NotSent::Held { reason, message }) => {
+                let condition = ConditionState::not_ok(&reason, message);
+                (Verdict::Failed, None, condition)
+            }
             Err(error) => {
-                let as_log = match &error {
+                let rejection = match &error {
                     NotSent::Unsupported => NotTaken::Unsupported,
                     NotSent::Closing => NotTaken::Closing,
-                    other @ (NotSent::Held { .. }
-                    | NotSent::Fenced(_)
-                    | NotSent::Unreachable(_)) => NotTaken::Unreachable(other.to_string()),
+                    NotSent::Held { .. } | NotSent::Fenced(_) | NotSent::Unreachable(_) => {
+                        NotTaken::Unreachable(error.to_string())
+                    }
                 };
                 // What it says is about sources.
-                drop(self.choice.on_rejection(&self.context, log, &as_log));
-                let condition = ConditionState::new(false, "GatewayUnavailable", error.to_string());
+                let choice = &mut self.gateway_choice;
+                drop(choice.on_rejection(&self.context, log, &rejection));
+                let condition = ConditionState::not_ok("GatewayUnavailable", error.to_string());
                 (Verdict::Failed, None, condition)
             }
         };
-        if is_check {
-            self.on_check(now, verdict);
+        if is_probe {
+            self.on_probe_result(now, verdict);
         } else {
-            self.state
-                .record_receiver_result(verdict, &condition.reason);
+            let reason = &condition.reason;
+            self.state.record_receiver_result(verdict, reason);
             let answer = &condition.message;
-            if let Some(refused) = self.outbox.on_answer(now, verdict, answer, asked) {
+            if let Some(refused) = self.outbox.on_answer(now, verdict, answer, retry_after) {
                 self.record_skipped(refused);
             }
             self.update_progress();
         }
-        if verdict == Verdict::Taken && is_check && self.state.receiver_failed() {
+        if verdict == Verdict::Taken && is_probe && self.state.receiver_fails {
             return;
         }
         if verdict == Verdict::Taken {
-            self.check.0 = None;
-            self.state.behind = None;
+            self.probe_at = None;
+            self.state.behind_since = None;
             self.state.sent += i64::try_from(count).unwrap_or_default();
             self.common.metrics.sent.inc_by(count);
         } else {
@@ -432,7 +408,8 @@ impl DestinationLoop {
         // Whether a receiver is away for a moment only shows later. Everything else needs somebody.
         let is_transient =
             ["Unreachable", "GatewayUnavailable", "ReceiverFails"].contains(&&*condition.reason);
-        if !is_transient || self.outbox.failures().max(self.check.1) >= REPORT_FROM {
+        if !is_transient || self.outbox.failures().max(self.probe_failures) >= REPORT_FAILURES_FROM
+        {
             self.set_ready(condition);
         }
     }
@@ -440,52 +417,43 @@ impl DestinationLoop {
     /// Replaces the condition `Ready`. A missing gateway doesn't hide that the receiver fails: the core that takes
     /// over learns that from the condition alone.
     fn set_ready(&mut self, condition: ConditionState) {
-        if condition.reason != "GatewayUnavailable" || !self.state.receiver_failed() {
+        if condition.reason != "GatewayUnavailable" || !self.state.receiver_fails {
             self.state.ready = condition;
         }
     }
 
-    fn ready_after_answer(verdict: Verdict, answer: &Answer, is_check: bool) -> ConditionState {
-        let Answer {
-            status, text, host, ..
-        } = answer;
+    fn ready_after_answer(verdict: Verdict, answer: &Answer, is_probe: bool) -> ConditionState {
+        let host = &answer.host;
+        let failure = || format!("{host} answered {}: {}", answer.status, answer.text);
         match verdict {
-            Verdict::Taken if is_check => {
-                ConditionState::new(true, "AsExpected", "it waits for Observations")
+            Verdict::Taken if is_probe => {
+                ConditionState::ok("AsExpected", "it waits for Observations")
             }
             Verdict::Taken => {
-                ConditionState::new(true, "AsExpected", format!("{host} takes Observations"))
+                ConditionState::ok("AsExpected", format!("{host} takes Observations"))
             }
-            Verdict::Refused => ConditionState::new(
-                false,
-                "ReceiverRefuses",
-                format!("{host} answered {status}: {text}"),
-            ),
-            Verdict::Failed => ConditionState::new(
-                false,
-                "ReceiverFails",
-                format!("{host} answered {status}: {text}"),
-            ),
+            Verdict::Refused => ConditionState::not_ok("ReceiverRefuses", failure()),
+            Verdict::Failed => ConditionState::not_ok("ReceiverFails", failure()),
         }
     }
 
-    /// Records whether a gateway is able to send to the Destination. After a failure it schedules the next check.
-    fn on_check(&mut self, now: Instant, verdict: Verdict) {
-        self.check = if verdict == Verdict::Taken {
-            (None, 0)
+    /// Records whether a gateway is able to send to the Destination. After a failure it schedules the next probe.
+    fn on_probe_result(&mut self, now: Instant, verdict: Verdict) {
+        if verdict == Verdict::Taken {
+            (self.probe_at, self.probe_failures) = (None, 0);
         } else {
-            let failures = self.check.1.saturating_add(1);
-            (Some(now + wait(failures, None)), failures)
-        };
+            self.probe_failures = self.probe_failures.saturating_add(1);
+            self.probe_at = Some(now + wait(self.probe_failures, None));
+        }
     }
 
-    fn record_skipped(&mut self, refused: Rejection) {
-        let before = self.state.refused.as_ref().map_or(0, |it| it.count);
-        warn!(destination = %self.name.join("/"), observation = refused.title, answer = refused.answer, "a receiver refuses an Observation, which is skipped");
+    fn record_skipped(&mut self, rejection: Rejection) {
+        let count = self.state.refused.as_ref().map_or(0, |it| it.count);
+        warn!(destination = %self.name.join("/"), observation = rejection.title, answer = rejection.answer, "a receiver refuses an Observation, which is skipped");
         self.state.refused = Some(Refusals {
-            count: before + 1,
-            last: refused.title,
-            answer: refused.answer.chars().take(2 * ANSWER).collect(),
+            count: count + 1,
+            last: rejection.title,
+            answer: rejection.answer.chars().take(2 * ANSWER).collect(),
         });
     }
 }

@@ -6,14 +6,11 @@ use ::delivery::answer::Verdict;
 use ::feed::{Progress, WatchPosition};
 
 use crate::{
-    conditions::{ConditionState, created_at, parse_time, time},
+    conditions::{ConditionState, accepted_and_ready, created_at, parse_time, time},
     observations::{self, IDLE_EVERY},
     sources::cursor,
 };
-use api::{
-    Destination, DestinationStatus, condition::ConditionType, destination::Refusals,
-    ingestor::Followed,
-};
+use api::{Destination, DestinationStatus, destination::Refusals, ingestor::Followed};
 use base::{LogId, Millis};
 
 /// How often a Destination's status records which Observations were sent, while some are being sent. If the gateway
@@ -22,7 +19,7 @@ const SENT_EVERY: Duration = Duration::from_secs(5);
 
 /// Reasons in a Destination's condition `Ready` that mean that its receiver failed. They apply until the receiver
 /// accepts a message. It isn't enough that a gateway can send again.
-const FAILED: [&str; 3] = ["ReceiverFails", "ReceiverRefuses", "Unreachable"];
+const RECEIVER_FAILURES: [&str; 3] = ["ReceiverFails", "ReceiverRefuses", "Unreachable"];
 
 /// Returns whether a Destination follows the Observations of one namespace or of all, as a text for its status. A
 /// position within a list that was stored for one of these scopes is useless for the other.
@@ -38,25 +35,25 @@ const fn scope_name(destination: &Destination) -> &'static str {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SentUpTo {
     pub(super) progress: Progress,
-    /// Creation time of the newest Observation that was read up to `progress`, a position in the API's changes.
+    /// Creation time of the newest Observation that was read up to `progress`.
     pub(super) newest: Millis,
 }
 
 /// State of sending to a Destination. The Destination's status keeps it for the core that owns the bucket next.
 #[derive(Clone, Debug)]
 pub(super) struct SendingState {
-    pub(super) to: Option<String>,
+    pub(super) host: Option<String>,
     pub(super) sent: i64,
     pub(super) refused: Option<Refusals>,
-    pub(super) reached: SentUpTo,
+    pub(super) sent_up_to: SentUpTo,
     /// Journal of the gateway that sends to the Destination. The bucket's next owner continues with that gateway.
     pub(super) log: Option<LogId>,
-    pub(super) behind: Option<Millis>,
+    pub(super) behind_since: Option<Millis>,
     pub(super) accepted: ConditionState,
     pub(super) ready: ConditionState,
     /// True if the last request to the Destination's receiver failed. The condition `Ready` doesn't always say so:
     /// if no gateway is able to send, it reports that instead.
-    receiver_fails: bool,
+    pub(super) receiver_fails: bool,
 }
 
 impl SendingState {
@@ -65,7 +62,7 @@ impl SendingState {
     pub(super) fn from_status(destination: &Destination) -> Self {
         let meta = &destination.metadata;
         let status = destination.status.clone().unwrap_or_default();
-        let made = created_at(meta);
+        let created = created_at(meta);
         let source = status.source.as_ref();
         let scope = source.map_or("", |source| &source.of);
         let mut progress = cursor::progress(source, scope);
@@ -77,48 +74,36 @@ impl SendingState {
         }
         if progress.place.is_none() {
             progress.place = observations::position_of(meta);
-            progress.time = Some(made);
+            progress.time = Some(created);
         }
         // The condition of the core before this one holds until a gateway says something else. The condition of
         // another spec doesn't.
-        let ready = status.conditions.iter();
-        let mut ready = ready.filter(|one| one.observed_generation == meta.generation);
-        let ready = ready.find(|one| one.type_ == "Ready");
-        let ready =
-            ready.map(|one| ConditionState::new(one.status == "True", &one.reason, &*one.message));
-        let reason = ready.as_ref().map_or("", |ready| &ready.reason);
+        let ready = status.conditions.iter().find(|condition| {
+            condition.type_ == "Ready" && condition.observed_generation == meta.generation
+        });
+        let ready = ready.map_or_else(
+            || ConditionState::not_ok("Pending", "no gateway has looked at it yet"),
+            |it| ConditionState::new(it.status == "True", &it.reason, &*it.message),
+        );
+        let behind_since = source.and_then(|source| parse_time(source.behind_since.as_ref()?));
+        let newest = status.newest.as_deref().and_then(parse_time);
+        let newest = newest.unwrap_or(created);
         Self {
-            receiver_fails: FAILED.contains(&reason),
-            behind: source
-                .and_then(|source| source.behind_since.as_deref())
-                .and_then(parse_time),
-            reached: SentUpTo {
-                progress,
-                newest: status
-                    .newest
-                    .as_deref()
-                    .and_then(parse_time)
-                    .unwrap_or(made),
-            },
-            to: status.to,
+            receiver_fails: RECEIVER_FAILURES.contains(&&*ready.reason),
+            behind_since,
+            sent_up_to: SentUpTo { progress, newest },
+            host: status.to,
             sent: status.sent,
             refused: status.refused,
             log: cursor::stored_log(source),
-            accepted: ConditionState::new(true, "AsExpected", "the spec is in force"),
-            ready: ready.unwrap_or_else(|| {
-                ConditionState::new(false, "Pending", "no gateway has looked at it yet")
-            }),
+            accepted: ConditionState::ok("AsExpected", "the spec is in force"),
+            ready,
         }
-    }
-
-    /// Returns whether the last request to the Destination's receiver failed.
-    pub(super) const fn receiver_failed(&self) -> bool {
-        self.receiver_fails
     }
 
     /// Records whether the Destination's receiver failed, by the outcome of a request that sent Observations to it.
     pub(super) fn record_receiver_result(&mut self, verdict: Verdict, reason: &str) {
-        let fails = FAILED.contains(&reason);
+        let fails = RECEIVER_FAILURES.contains(&reason);
         // A gateway that can't send says nothing about the receiver.
         if fails || verdict == Verdict::Taken {
             self.receiver_fails = fails;
@@ -127,37 +112,30 @@ impl SendingState {
 
     /// Returns the status that the Destination should have.
     pub(super) fn status(&self, destination: &Destination, now: Millis) -> DestinationStatus {
-        let before = destination.status.as_ref();
-        let old = before.map_or(&[][..], |status| &status.conditions);
+        let stored = destination.status.as_ref();
+        let old = stored.map_or(&[][..], |status| &status.conditions);
         let generation = destination.metadata.generation;
-        let conditions = [
-            (ConditionType::Accepted, &self.accepted),
-            (ConditionType::Ready, &self.ready),
-        ];
-        let conditions =
-            conditions.map(|(kind, condition)| condition.to_condition(kind, old, generation, now));
         DestinationStatus {
             observed_generation: generation,
-            to: self.to.clone(),
+            to: self.host.clone(),
             sent: self.sent,
             refused: self.refused.clone(),
             source: Some(Followed {
                 log: self.log.map(|log| log.to_string()),
-                behind_since: self.behind.map(|at| time(at).to_string()),
+                behind_since: self.behind_since.map(|at| time(at).to_string()),
                 // What a source calls a gap is a list here, which leaves nothing out.
                 gaps: 0,
                 last_gap: None,
-                ..cursor::followed(&self.reached.progress, scope_name(destination))
+                ..cursor::followed(&self.sent_up_to.progress, scope_name(destination))
             }),
-            newest: Some(time(self.reached.newest).to_string()),
-            owner: before.and_then(|status| status.owner.clone()),
-            conditions: conditions.into(),
+            newest: Some(time(self.sent_up_to.newest).to_string()),
+            owner: stored.and_then(|status| status.owner.clone()),
+            conditions: accepted_and_ready(&self.accepted, &self.ready, old, generation, now),
         }
     }
 }
 
-/// Returns how long after the last write a changed status of a Destination is to be written; `None` if it hasn't
-/// changed.
+/// Returns how long after the last write a status is to be written; `None` if it hasn't changed.
 pub(super) fn write_delay(
     before: Option<&DestinationStatus>,
     after: &DestinationStatus,
@@ -170,11 +148,11 @@ pub(super) fn write_delay(
         return None;
     }
     let behind = |status: &DestinationStatus| status.source.as_ref()?.behind_since.clone();
-    let is_news = before.conditions != after.conditions
+    let is_urgent = before.conditions != after.conditions
         || before.to != after.to
         || before.refused != after.refused
         || behind(before) != behind(after);
-    Some(match (is_news, before.sent == after.sent) {
+    Some(match (is_urgent, before.sent == after.sent) {
         (true, _) => Duration::ZERO,
         // A chat shows a message that comes twice, and nothing recognises it.
         (false, false) if is_chat => Duration::ZERO,
@@ -185,16 +163,20 @@ pub(super) fn write_delay(
 
 #[cfg(test)]
 mod tests {
-    use api::{DestinationSpec, ingestor::Listed};
+    use api::ingestor::Listed;
     use serde_json::json;
 
     use super::*;
 
+    fn destination() -> Destination {
+        let spec = json!({ "webhook": { "url": "https://a.test/" } });
+        Destination::new("hook", serde_json::from_value(spec).unwrap())
+    }
+
     #[test]
     fn changed_scope_keeps_the_version() {
-        let spec = json!({ "webhook": { "url": "https://a.test/" }, "allNamespaces": true });
-        let spec: DestinationSpec = serde_json::from_value(spec).unwrap();
-        let mut destination = Destination::new("hook", spec);
+        let mut destination = destination();
+        destination.spec.all_namespaces = true;
         destination.metadata.resource_version = Some("9".to_owned());
         let list = Listed {
             version: Some("8".to_owned()),
@@ -207,26 +189,20 @@ mod tests {
                 list,
                 ..Followed::default()
             };
-            destination.status = Some(DestinationStatus {
-                source: Some(source),
-                ..DestinationStatus::default()
-            });
-            let reached = SendingState::from_status(&destination).reached;
+            destination.status.get_or_insert_default().source = Some(source);
+            let reached = SendingState::from_status(&destination).sent_up_to;
             assert_eq!(reached.progress.place, Some(WatchPosition::After(7)));
         }
     }
 
     #[test]
     fn gateway_outage_keeps_receiver_failure() {
-        let spec = json!({ "webhook": { "url": "https://a.test/" } });
-        let spec: DestinationSpec = serde_json::from_value(spec).unwrap();
-        let mut state = SendingState::from_status(&Destination::new("hook", spec));
-        assert!(!state.receiver_failed());
+        let mut state = SendingState::from_status(&destination());
+        assert!(!state.receiver_fails);
         state.record_receiver_result(Verdict::Failed, "ReceiverFails");
         state.record_receiver_result(Verdict::Failed, "GatewayUnavailable");
-        state.ready = ConditionState::new(false, "GatewayUnavailable", "");
-        assert!(state.receiver_failed());
+        assert!(state.receiver_fails);
         state.record_receiver_result(Verdict::Taken, "AsExpected");
-        assert!(!state.receiver_failed());
+        assert!(!state.receiver_fails);
     }
 }

@@ -2,10 +2,14 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use kube::ResourceExt as _;
 use tokio::sync::Notify;
 use tracing::{debug, warn};
 
-use super::{remediator, target::StepError};
+use super::{
+    remediator,
+    target::{StepError, retry_delay},
+};
 use crate::{Context, conditions::ConditionState, conditions::time};
 use api::{RemediationStatus, ZenAgentRemediation, condition::ConditionType, remediation::Phase};
 use base::{IngestorUid, Millis};
@@ -13,56 +17,68 @@ use ops::kube::{
     call::{self, Call},
     failure::Verb,
 };
-use remedy::{
-    Refusal,
-    steps::{Step, next, reason_to_wait, why_ended},
-};
+use remedy::steps::{Step, next, reason_to_wait, why_ended};
 use resources::{
     status::{Target, replace},
     target::Remediator,
 };
 
-/// How long a remediation waits before a step that lacks something: a right, a policy, or this core's permission to
-/// write.
+/// Wait before a step that lacks something: a right, a policy, or this core's permission to write.
 const BLOCKED_RETRY: Duration = Duration::from_secs(10);
 
 /// Longest time until all remediations of a namespace are checked again for steps that are due.
-const IDLE: Duration = Duration::from_mins(10);
+const IDLE_RESYNC: Duration = Duration::from_mins(10);
 
-/// Maximum number of steps, such as changing its target, that a remediation makes before the next has its turn.
-const STEPS: usize = 8;
+/// Maximum number of steps that a remediation makes before the next has its turn.
+const MAX_STEPS_PER_TURN: usize = 8;
 
 pub(super) struct NamespaceRemediations {
-    pub(super) context: Arc<Context>,
-    pub(super) namespace: String,
-    /// UID of the Namespace. Its type is that of Ingestors' UIDs, since it determines the bucket in the same way.
-    uid: IngestorUid,
-    pub(super) remediator: Remediator,
+    context: Arc<Context>,
+    namespace: String,
+    /// It has the type of Ingestors' UIDs, since it determines the bucket in the same way.
+    namespace_uid: IngestorUid,
+    remediator: Remediator,
     /// Remediations of the namespace as they were last read or written, by name.
-    pub(super) all: BTreeMap<String, ZenAgentRemediation>,
+    remediations: BTreeMap<String, ZenAgentRemediation>,
     /// Remediations that can't go on yet, by name, each with its `resourceVersion` and a time. They are tried again
     /// at this time, or as soon as the remediation has another `resourceVersion`.
     blocked: BTreeMap<String, (Option<String>, Millis)>,
 }
 
-/// Result of one step of a remediation, such as the change of its target.
+/// Carries out one step of one remediation.
+pub(super) struct StepRunner<'a> {
+    pub(super) context: &'a Context,
+    pub(super) remediator: &'a Remediator,
+    pub(super) namespace: &'a str,
+    namespace_uid: &'a IngestorUid,
+    pub(super) remediation: &'a ZenAgentRemediation,
+    /// All remediations of the namespace, by name.
+    pub(super) siblings: &'a BTreeMap<String, ZenAgentRemediation>,
+}
+
+pub(super) type StepResult = Result<StepOutcome, StepError>;
+
 pub(super) enum StepOutcome {
     Stored(Box<ZenAgentRemediation>),
     Removed,
     /// Nothing can be done for the remediation before this time has passed.
-    Again(Duration),
+    RetryAfter(Duration),
     /// The result of a write isn't known: all remediations are read again after this time.
-    Unknown(Duration),
+    RelistAfter(Duration),
 }
 
 impl NamespaceRemediations {
-    pub(super) fn new(context: Arc<Context>, namespace: String, uid: IngestorUid) -> Self {
+    pub(super) fn new(
+        context: Arc<Context>,
+        namespace: String,
+        namespace_uid: IngestorUid,
+    ) -> Self {
         Self {
             remediator: remediator(&context, namespace.clone()),
             context,
             namespace,
-            uid,
-            all: BTreeMap::new(),
+            namespace_uid,
+            remediations: BTreeMap::new(),
             blocked: BTreeMap::new(),
         }
     }
@@ -72,10 +88,10 @@ impl NamespaceRemediations {
     pub(super) async fn run(mut self, wake: Arc<Notify>) {
         loop {
             let wait = match call::list(&self.context.client, &self.namespace).await {
-                Ok(all) => self.advance_all(all).await,
+                Ok(remediations) => self.advance_all(remediations).await,
                 Err(failure) => {
                     debug!(%failure, "remediations can't be read; it is tried again");
-                    StepError::retry_delay(&failure)
+                    retry_delay(&failure)
                 }
             };
             tokio::select! {
@@ -86,18 +102,18 @@ impl NamespaceRemediations {
     }
 
     /// Takes every remediation of the namespace as far as it can go. Returns for how long nothing more will be due.
-    async fn advance_all(&mut self, all: Vec<ZenAgentRemediation>) -> Duration {
-        let named = all.into_iter();
-        let named = named.map(|one| (one.metadata.name.clone().unwrap_or_default(), one));
-        self.all = named.collect();
-        let names: Vec<String> = self.all.keys().cloned().collect();
-        self.blocked.retain(|name, _| self.all.contains_key(name));
-        let mut wait = IDLE;
+    async fn advance_all(&mut self, remediations: Vec<ZenAgentRemediation>) -> Duration {
+        let named = remediations.into_iter().map(|it| (it.name_any(), it));
+        self.remediations = named.collect();
+        let names: Vec<String> = self.remediations.keys().cloned().collect();
+        self.blocked
+            .retain(|name, _| self.remediations.contains_key(name));
+        let mut wait = IDLE_RESYNC;
         for name in names {
             match self.advance(&name).await {
                 Ok(next) => wait = wait.min(next),
                 // The limits are counted from what is stored.
-                Err(again) => return again,
+                Err(relist_after) => return relist_after,
             }
         }
         wait
@@ -106,230 +122,209 @@ impl NamespaceRemediations {
     /// Carries out all steps of one remediation that are possible now. Returns the time until its next step. `Err`:
     /// it isn't known whether a step was done, so all remediations must be read again after this time.
     async fn advance(&mut self, name: &str) -> Result<Duration, Duration> {
-        for _ in 0..STEPS {
-            let Some(one) = self.all.get(name) else {
+        for _ in 0..MAX_STEPS_PER_TURN {
+            let Some(remediation) = self.remediations.get(name) else {
                 break;
             };
-            let now = self.now();
-            let version = one.metadata.resource_version.clone();
-            if let Some((of, until)) = self.blocked.get(name)
-                && *of == version
+            let now = self.context.clock.now();
+            let version = remediation.metadata.resource_version.clone();
+            if let Some((blocked_version, until)) = self.blocked.get(name)
+                && *blocked_version == version
                 && *until > now
             {
                 return Ok(until.since(now));
             }
-            let step = next(one, now);
+            let step = next(remediation, now);
             if let Step::Wait(until) = step {
                 return Ok(until.since(now));
             }
-            let done = match self.step(one, step).await {
-                Ok(done) => done,
-                Err(error) => self.handle_step_error(one, error).await,
+            let runner = StepRunner {
+                context: &self.context,
+                remediator: &self.remediator,
+                namespace: &self.namespace,
+                namespace_uid: &self.namespace_uid,
+                remediation,
+                siblings: &self.remediations,
             };
-            match done {
+            let outcome = match runner.run(step).await {
+                Ok(outcome) => outcome,
+                Err(error) => runner.handle_error(error).await,
+            };
+            match outcome {
                 StepOutcome::Stored(stored) => {
-                    self.all.insert(name.to_owned(), *stored);
+                    self.remediations.insert(name.to_owned(), *stored);
                 }
                 StepOutcome::Removed => {
-                    self.all.remove(name);
+                    self.remediations.remove(name);
                 }
-                StepOutcome::Again(wait) => {
-                    let until = self.now().plus(wait);
+                StepOutcome::RetryAfter(wait) => {
+                    let until = self.context.clock.now().plus(wait);
                     self.blocked.insert(name.to_owned(), (version, until));
                     return Ok(wait);
                 }
-                StepOutcome::Unknown(wait) => return Err(wait),
+                StepOutcome::RelistAfter(wait) => return Err(wait),
             }
         }
         // The remediation's remaining steps come after those of the others.
-        Ok(if self.all.contains_key(name) {
+        Ok(if self.remediations.contains_key(name) {
             Duration::ZERO
         } else {
-            IDLE
+            IDLE_RESYNC
         })
     }
+}
 
-    pub(super) fn now(&self) -> Millis {
-        self.context.clock.now()
-    }
-
-    async fn step(&self, one: &ZenAgentRemediation, step: Step) -> Result<StepOutcome, StepError> {
-        if self.owner().is_none() {
-            return Ok(StepOutcome::Again(BLOCKED_RETRY));
+impl StepRunner<'_> {
+    async fn run(&self, step: Step) -> StepResult {
+        if self.context.status_owner(self.namespace_uid).is_none() {
+            return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
         }
         match step {
             Step::Propose => {
-                let plan = self.plan(one).await?;
-                self.propose(one, &plan, ("ApprovalRequired", "")).await
+                let plan = self.plan_change().await?;
+                self.propose(&plan, "ApprovalRequired", "").await
             }
             Step::Begin => {
-                let approval = one.spec.approval.as_ref();
-                let plan = approval.map(|it| &*it.plan).unwrap_or_default();
-                self.begin(one, plan, approval.map(|it| &*it.by)).await
+                let approval = self.remediation.spec.approval.as_ref();
+                let digest = approval.map(|it| &*it.plan).unwrap_or_default();
+                self.begin(digest, approval.map(|it| &*it.by)).await
             }
-            Step::AskRule => self.consult_rule(one).await,
-            Step::Change => self.change(one).await,
-            Step::Verify => self.verify(one).await,
-            Step::Undo => match self.undo(one).await {
-                // An undo that fails leaves the change in place.
-                Err(StepError::Never(refusal)) => self.record_failed_undo(one, refusal).await,
-                done => done,
+            Step::AskRule => self.consult_rule().await,
+            Step::Change => self.apply_change().await,
+            Step::Verify => self.verify().await,
+            Step::Undo => match self.undo().await {
+                // An undo that fails leaves the change in place, and the remediation in its phase.
+                Err(StepError::Permanent(refusal)) => {
+                    let ready = ConditionState::not_ok(refusal.reason, refusal.message);
+                    self.write_status(ready, self.observed_status()).await
+                }
+                result => result,
             },
             Step::End(phase) => {
-                let condition = ConditionState::new(true, phase.as_str(), why_ended(one, phase));
-                self.end(one, phase, condition).await
+                let ready = ConditionState::ok(phase.as_str(), why_ended(self.remediation, phase));
+                self.write_status(ready, self.ended_status(phase)).await
             }
-            Step::Remove => self.remove(one).await,
-            Step::Wait(_) => Ok(StepOutcome::Again(IDLE)),
+            Step::Remove => self.delete_remediation().await,
+            Step::Wait(_) => Ok(StepOutcome::RetryAfter(IDLE_RESYNC)),
         }
     }
 
-    /// Leaves a remediation in its phase after an undo has failed, and writes the reason into its status.
-    pub(super) async fn record_failed_undo(
-        &self,
-        one: &ZenAgentRemediation,
-        refusal: Refusal,
-    ) -> Result<StepOutcome, StepError> {
-        let condition = ConditionState::new(false, refusal.reason, refusal.message);
-        self.write_status(one, condition, |status| {
-            status.observed_generation = one.metadata.generation;
-        })
-        .await
-    }
-
-    pub(super) async fn end(
-        &self,
-        one: &ZenAgentRemediation,
-        phase: Phase,
-        condition: ConditionState,
-    ) -> Result<StepOutcome, StepError> {
-        let now = self.now_as_text();
-        self.write_status(one, condition, |status| {
-            status.observed_generation = one.metadata.generation;
-            status.phase = Some(phase);
-            status.ended_at = Some(now);
-        })
-        .await
-    }
-
-    /// Handles a remediation's step that couldn't be made: writes the reason into the status, or waits for another
-    /// try.
-    async fn handle_step_error(&self, one: &ZenAgentRemediation, error: StepError) -> StepOutcome {
-        let stored = match error {
-            StepError::Never(refusal) => {
-                let target = &one.spec.target;
-                let title = format!("{}/{}", target.kind, target.name);
-                let now = self.now_as_text();
-                let condition = ConditionState::new(false, refusal.reason, refusal.message);
-                self.write_status(one, condition, |status| {
-                    status.observed_generation = one.metadata.generation;
-                    status.phase = Some(Phase::Failed);
-                    status.target = Some(title);
-                    status.ended_at = Some(now);
-                })
-                .await
+    /// Handles a step that couldn't be made: writes the reason into the status, or waits for another try.
+    async fn handle_error(&self, error: StepError) -> StepOutcome {
+        let result = match error {
+            StepError::Permanent(refusal) => {
+                let mut status = self.ended_status(Phase::Failed);
+                status.target = Some(self.target_title());
+                let ready = ConditionState::not_ok(refusal.reason, refusal.message);
+                self.write_status(ready, status).await
             }
-            StepError::Needs(refusal) => {
-                let reason = reason_to_wait(one, refusal.reason);
-                let condition = ConditionState::new(false, reason, refusal.message);
-                let stored = self.write_status(one, condition, |_| {}).await;
-                stored.map(|_| StepOutcome::Again(BLOCKED_RETRY))
+            StepError::Blocked(refusal) => {
+                let written = self.write_waiting(refusal.reason, refusal.message).await;
+                written.map(|_| StepOutcome::RetryAfter(BLOCKED_RETRY))
             }
             // The API server answers, but something behind it fails, such as a webhook.
-            StepError::Later(failure) if failure.cause.code().is_some_and(|code| code >= 500) => {
-                let reason = reason_to_wait(one, "Unavailable");
-                let condition = ConditionState::new(false, reason, failure.to_string());
-                let stored = self.write_status(one, condition, |_| {}).await;
-                stored.map(|_| StepOutcome::Again(StepError::retry_delay(&failure)))
+            StepError::Transient(failure) if matches!(failure.cause.code(), Some(500..)) => {
+                let written = self.write_waiting("Unavailable", failure.to_string()).await;
+                written.map(|_| StepOutcome::RetryAfter(retry_delay(&failure)))
             }
-            error @ (StepError::Later(_) | StepError::Unwritten(_)) => Err(error),
+            StepError::Transient(_) | StepError::StatusWrite(_) => Err(error),
         };
-        match stored {
-            Ok(done) => done,
-            Err(StepError::Later(failure)) => {
+        match result {
+            Ok(outcome) => outcome,
+            Err(StepError::Transient(failure)) => {
                 if failure.cause.code() != Some(409) {
-                    warn!(remediation = %self.title(one), %failure, "a remediation waits; it is tried again");
+                    warn!(remediation = %self.full_name(), %failure, "a remediation waits; it is tried again");
                 }
-                StepOutcome::Again(StepError::retry_delay(&failure))
+                StepOutcome::RetryAfter(retry_delay(&failure))
             }
-            Err(StepError::Unwritten(failure)) => {
-                let wait = StepError::retry_delay(&failure);
-                match failure.cause.code() {
-                    None | Some(409 | 500..) => StepOutcome::Unknown(wait),
-                    Some(_) => {
-                        warn!(remediation = %self.title(one), %failure, "a status can't be written; it is tried again");
-                        StepOutcome::Again(wait)
-                    }
+            Err(StepError::StatusWrite(failure)) => match failure.cause.code() {
+                None | Some(409 | 500..) => StepOutcome::RelistAfter(retry_delay(&failure)),
+                Some(_) => {
+                    warn!(remediation = %self.full_name(), %failure, "a status can't be written; it is tried again");
+                    StepOutcome::RetryAfter(retry_delay(&failure))
                 }
+            },
+            Err(StepError::Permanent(_) | StepError::Blocked(_)) => {
+                StepOutcome::RetryAfter(BLOCKED_RETRY)
             }
-            Err(StepError::Never(_) | StepError::Needs(_)) => StepOutcome::Again(BLOCKED_RETRY),
         }
     }
 
-    async fn remove(&self, one: &ZenAgentRemediation) -> Result<StepOutcome, StepError> {
-        let target = Target::of(&one.metadata);
+    /// Deletes the remediation itself, unless it has changed since it was read.
+    async fn delete_remediation(&self) -> StepResult {
+        let target = Target::of(&self.remediation.metadata);
         let options = serde_json::json!({
             "apiVersion": "v1", "kind": "DeleteOptions",
             "preconditions": { "uid": target.uid, "resourceVersion": target.resource_version },
         });
-        let path = <ZenAgentRemediation as kube::Resource>::url_path(&(), Some(&self.namespace));
-        let call = Call::new(
-            Verb::Delete,
-            format!("remediation {}", self.title(one)),
-            format!("{path}/{}", target.name),
-        )
-        .with(options.to_string());
-        match call::send(&self.context.client, call).await {
-            Err(failure) if failure.cause.code() != Some(404) => Err(StepError::Later(failure)),
+        let path = <ZenAgentRemediation as kube::Resource>::url_path(&(), Some(self.namespace));
+        let title = format!("remediation {}", self.full_name());
+        let call = Call::new(Verb::Delete, title, format!("{path}/{}", target.name));
+        match call::send(&self.context.client, call.with(options.to_string())).await {
+            Err(failure) if failure.cause.code() != Some(404) => Err(StepError::Transient(failure)),
             Ok(_) | Err(_) => Ok(StepOutcome::Removed),
         }
     }
 
-    /// Writes the remediation's status with the condition `ready` and the fields that `change` sets, if that makes
-    /// a difference.
-    pub(super) async fn write_status(
-        &self,
-        one: &ZenAgentRemediation,
-        ready: ConditionState,
-        change: impl FnOnce(&mut RemediationStatus) + Send,
-    ) -> Result<StepOutcome, StepError> {
-        let Some(owner) = self.owner() else {
-            return Ok(StepOutcome::Again(BLOCKED_RETRY));
-        };
-        let mut status = one.status.clone().unwrap_or_default();
-        let generation = one.metadata.generation;
-        let ready = ready.to_condition(
-            ConditionType::Ready,
-            &status.conditions,
-            generation,
-            self.now(),
-        );
-        status.conditions = vec![ready];
-        change(&mut status);
-        if one.status.as_ref() == Some(&status) {
-            return Ok(StepOutcome::Again(BLOCKED_RETRY));
-        }
-        // If this core ends before the status is written, the next one finds the Observation.
-        self.notify(one, &status).await?;
-        let target = Target::of(&one.metadata);
-        let statuses = (one.status.as_ref(), &status);
-        let stored = replace(&self.context.client, &target, &owner, statuses).await;
-        stored
-            .map(|stored| StepOutcome::Stored(Box::new(stored)))
-            .map_err(StepError::Unwritten)
+    pub(super) fn stored_status(&self) -> RemediationStatus {
+        self.remediation.status.clone().unwrap_or_default()
     }
 
-    fn owner(&self) -> Option<api::Owner> {
-        self.context.status_owner(&self.uid)
+    /// Returns the stored status with the current `observedGeneration`, so that an approval counts only once.
+    pub(super) fn observed_status(&self) -> RemediationStatus {
+        let mut status = self.stored_status();
+        status.observed_generation = self.remediation.metadata.generation;
+        status
+    }
+
+    /// Returns the status of a remediation that ends now, in this phase.
+    pub(super) fn ended_status(&self, phase: Phase) -> RemediationStatus {
+        let mut status = self.observed_status();
+        (status.phase, status.ended_at) = (Some(phase), Some(self.now_as_text()));
+        status
+    }
+
+    /// Writes into the status why the remediation can't go on yet.
+    pub(super) async fn write_waiting(&self, reason: &'static str, message: String) -> StepResult {
+        let ready = ConditionState::not_ok(reason_to_wait(self.remediation, reason), message);
+        self.write_status(ready, self.stored_status()).await
+    }
+
+    /// Writes `status` with the condition `ready`, if that differs from the stored status.
+    pub(super) async fn write_status(
+        &self,
+        ready: ConditionState,
+        mut status: RemediationStatus,
+    ) -> StepResult {
+        let Some(owner) = self.context.status_owner(self.namespace_uid) else {
+            return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
+        };
+        let (meta, stored) = (&self.remediation.metadata, self.remediation.status.as_ref());
+        let (kind, now) = (ConditionType::Ready, self.context.clock.now());
+        let ready = ready.to_condition(kind, &status.conditions, meta.generation, now);
+        status.conditions = vec![ready];
+        if stored == Some(&status) {
+            return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
+        }
+        // If this core ends before the status is written, the next one finds the Observation.
+        self.notify(&status).await?;
+        let target = Target::of(meta);
+        let written = replace(&self.context.client, &target, &owner, (stored, &status)).await;
+        let written = written.map_err(StepError::StatusWrite)?;
+        Ok(StepOutcome::Stored(Box::new(written)))
     }
 
     /// Returns the current time in the format of statuses.
     pub(super) fn now_as_text(&self) -> String {
-        time(self.now()).to_string()
+        time(self.context.clock.now()).to_string()
     }
 
-    pub(super) fn title(&self, one: &ZenAgentRemediation) -> String {
-        let name = one.metadata.name.as_deref().unwrap_or_default();
-        format!("{}/{name}", self.namespace)
+    pub(super) fn target_title(&self) -> String {
+        let target = &self.remediation.spec.target;
+        format!("{}/{}", target.kind, target.name)
+    }
+
+    pub(super) fn full_name(&self) -> String {
+        format!("{}/{}", self.namespace, self.remediation.name_any())
     }
 }

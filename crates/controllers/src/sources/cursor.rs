@@ -88,7 +88,7 @@ pub fn progress(followed: Option<&Followed>, digest: &str) -> Progress {
         return Progress::default();
     };
     let version = |text: &Option<String>| text.as_ref().and_then(|text| text.parse().ok());
-    let place = match &followed.list {
+    let position = match &followed.list {
         Some(list) => Some(WatchPosition::Within(List {
             first: version(&list.version),
             above: version(&followed.version),
@@ -97,7 +97,7 @@ pub fn progress(followed: Option<&Followed>, digest: &str) -> Progress {
         None => version(&followed.version).map(WatchPosition::After),
     };
     Progress {
-        place,
+        place: position,
         time: followed.time.as_deref().and_then(parse_time),
         told: u64::try_from(followed.seen).unwrap_or_default(),
         gaps: u64::try_from(followed.gaps).unwrap_or_default(),
@@ -237,29 +237,20 @@ pub fn followed(progress: &Progress, digest: &str) -> Followed {
         version: text(version),
         time: progress.time.map(|at| time(at).to_string()),
         list,
-        lines: None,
-        log: None,
         seen: saturating_i64(progress.told),
         gaps: saturating_i64(progress.gaps),
         last_gap: progress.gap.as_ref().map(gap_to_status),
-        behind_since: None,
+        ..Followed::default()
     }
 }
 
 /// Returns whether an Ingestor's status (`stored`) has the reading position in its objects or logs from `reported`.
 #[must_use]
 pub fn is_kept(reported: &Followed, stored: Option<&Followed>) -> bool {
-    let place = |followed: &Followed| {
-        let Followed {
-            of,
-            version,
-            list,
-            lines,
-            ..
-        } = followed.clone();
-        (of, version, list, lines)
-    };
-    stored.is_some_and(|stored| place(stored) == place(reported))
+    stored.is_some_and(|stored| {
+        (&stored.of, &stored.version) == (&reported.of, &reported.version)
+            && (&stored.list, &stored.lines) == (&reported.list, &reported.lines)
+    })
 }
 
 #[cfg(test)]
@@ -298,47 +289,39 @@ mod tests {
                     until: Millis(1_767_225_600_000),
                 }),
             };
-            let kept = followed(&progress, "a");
-            assert_eq!(super::progress(Some(&kept), "a"), progress);
-            assert_eq!(super::progress(Some(&kept), "b"), Progress::default());
+            let stored = followed(&progress, "a");
+            assert_eq!(super::progress(Some(&stored), "a"), progress);
+            assert_eq!(super::progress(Some(&stored), "b"), Progress::default());
             let counted = Followed {
                 seen: 13,
-                ..kept.clone()
+                ..stored.clone()
             };
-            assert!(is_kept(&counted, Some(&kept)));
-            assert!(!is_kept(&followed(&progress, "b"), Some(&kept)));
-            assert!(!is_kept(&kept, None));
+            assert!(is_kept(&counted, Some(&stored)));
+            assert!(!is_kept(&followed(&progress, "b"), Some(&stored)));
+            assert!(!is_kept(&stored, None));
         }
         assert_eq!(progress(None, "a"), Progress::default());
     }
 
     #[test]
     fn line_cursor_round_trips() {
-        let container = Container {
+        let container = |name: &str| Container {
             pod: "u".into(),
-            name: "a".into(),
+            name: name.into(),
         };
-        let mark = Mark {
-            nanos: 1_767_225_600_123_456_789,
-            number: 3,
-        };
-        let other = Container {
-            name: "b".into(),
-            ..container.clone()
-        };
+        let (nanos, number) = (1_767_225_600_123_456_789, 3);
+        let mark = Mark { nanos, number };
         let lines = Lines {
-            last: [(container, Last { restarts: 2, mark })].into(),
-            ended: [(other, 1)].into(),
+            last: [(container("a"), Last { restarts: 2, mark })].into(),
+            ended: [(container("b"), 1)].into(),
             told: 9,
             ..beginning(Millis(1_767_225_600_999))
         };
-        let kept = followed_lines(&lines, "a");
-        assert_eq!(super::lines(Some(&kept), "a"), Some(lines));
-        assert_eq!(super::lines(Some(&kept), "b"), None);
-        assert!(!is_kept(
-            &kept,
-            Some(&followed_lines(&beginning(Millis(0)), "a"))
-        ));
+        let stored = followed_lines(&lines, "a");
+        assert_eq!(super::lines(Some(&stored), "a"), Some(lines));
+        assert_eq!(super::lines(Some(&stored), "b"), None);
+        let empty = followed_lines(&beginning(Millis(0)), "a");
+        assert!(!is_kept(&stored, Some(&empty)));
     }
 
     #[test]

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     Context, Gateway,
-    gateway_choice::{self, GatewayChoice},
+    gateway_choice::{self, GatewayChoice, line_event, object_event},
 };
 use api::{Ingestor, ingestor::Inside};
 use base::{
@@ -46,17 +46,17 @@ pub(super) struct Source {
     /// Follows the Kubernetes objects of the source or, for a source of logs, the Pods.
     informer: Informer,
     logs: Option<Logs>,
-    choice: GatewayChoice,
+    gateway_choice: GatewayChoice,
     /// True if the Ingestor's status says how far objects or logs were read under the present settings. If it
     /// doesn't yet, these are new, and events go only to a gateway that already has the new rules for them.
     has_stored_cursor: bool,
     appending: Option<Appending>,
     /// A batch of events that no journal takes yet, and since when it waits.
-    waiting: Option<(Vec<Sourced>, Instant)>,
+    waiting_batch: Option<(Vec<Sourced>, Instant)>,
     /// For the changes that are in no batch of events yet: when the first was read from the API server.
-    read: Option<Instant>,
+    buffered_since: Option<Instant>,
     /// When the oldest change in the batch that is being sent to a journal was read from the API server.
-    sent: Instant,
+    batch_read_at: Instant,
     reporter: Reporter,
 }
 
@@ -78,44 +78,38 @@ impl Source {
         let users = accounts::users(core, ACCOUNT, &namespace);
         let status = ingestor.status.as_ref();
         let stored = status.and_then(|status| status.source.as_ref());
-        let (feed, logs, has_stored_cursor, missed) = match source {
+        let (feed, logs, has_stored_cursor, gaps) = match source {
             Inside::Objects(informer) => {
                 let progress = cursor::progress(stored, digest);
                 let has_stored_cursor = progress != Progress::default();
-                let missed = (progress.gaps, progress.gap);
+                let gaps = (progress.gaps, progress.gap);
                 let feed = Feed::new(cursor::following(informer), progress);
-                (feed, None, has_stored_cursor, missed)
+                (feed, None, has_stored_cursor, gaps)
             }
             Inside::Lines(wanted) => {
                 let lines = cursor::lines(stored, digest);
                 let has_stored_cursor = lines.is_some();
                 let lines = lines.unwrap_or_else(|| cursor::beginning(context.clock.now()));
-                let missed = (lines.gaps, lines.gap);
+                let gaps = (lines.gaps, lines.gap);
                 let reader = Reader::new(client.clone(), namespace.clone(), users.clone());
                 let logs = Logs::new(reader, wanted.container.as_deref(), lines);
                 let feed = Feed::new(cursor::PODS, Progress::default());
-                (feed, Some(logs), has_stored_cursor, missed)
+                (feed, Some(logs), has_stored_cursor, gaps)
             }
         };
-        let which = selector(source, namespace);
+        let selection = selector(source, namespace);
         let now = context.clock.instant();
+        let spec = (ingestor, digest);
         Some(Self {
             has_stored_cursor,
-            reporter: Reporter::new(
-                Arc::clone(&sources),
-                &uid,
-                (ingestor, digest),
-                missed,
-                now,
-                stop,
-            ),
-            informer: Informer::new(feed, Objects::new(client, which, users)),
+            reporter: Reporter::new(Arc::clone(&sources), &uid, spec, gaps, now, stop),
+            informer: Informer::new(feed, Objects::new(client, selection, users)),
             logs,
-            choice: GatewayChoice::new(uid.clone(), cursor::stored_log(stored)),
+            gateway_choice: GatewayChoice::new(uid.clone(), cursor::stored_log(stored)),
             appending: None,
-            waiting: None,
-            read: None,
-            sent: now,
+            waiting_batch: None,
+            buffered_since: None,
+            batch_read_at: now,
             context,
             sources,
             uid,
@@ -132,7 +126,7 @@ impl Source {
             if let Some(logs) = &mut self.logs {
                 logs.follow(&mut self.informer.feed, now);
             }
-            self.note_read(now.instant);
+            self.note_buffered_changes(now.instant);
             // The report comes first: the status must have it before events go to another gateway.
             self.report();
             self.append();
@@ -145,18 +139,16 @@ impl Source {
                 logs.and_then(|logs| logs.tails.next_wakeup()),
             ];
             let wakeups = wakeups.into_iter().flatten().min();
-            let room = self.informer.feed.has_room();
+            let has_room = self.informer.feed.has_room();
             let reads_logs = logs.is_some_and(|logs| logs.tails.has_room());
             tokio::select! {
-                event = self.informer.next(room) => self.on_informer_event(event),
+                event = self.informer.next(has_room) => self.on_informer_event(event),
                 event = logs::next(&mut self.logs), if reads_logs => self.on_log_event(event),
-                (log, taken) = optional(&mut self.appending) => self.on_append_result(log, taken),
+                (log, result) = optional(&mut self.appending) => self.on_append_result(log, result),
                 () = sleep_until(&*clock, wakeups) => {}
             }
         }
     }
-
-    // === the API server ===
 
     fn on_informer_event(&mut self, event: InformerEvent) {
         if let InformerEvent::Answer(Answer::Listed(..) | Answer::ListedBefore(..)) = event {
@@ -173,16 +165,14 @@ impl Source {
         }
     }
 
-    // === the journal ===
-
     /// Notes the time if changes from the API server now begin to wait for a journal.
-    fn note_read(&mut self, now: Instant) {
-        let logs = self.logs.as_ref();
-        if logs.map_or_else(
-            || self.informer.feed.has_objects(),
-            |logs| logs.tails.has_lines(),
-        ) {
-            self.read.get_or_insert(now);
+    fn note_buffered_changes(&mut self, now: Instant) {
+        let has_changes = match &self.logs {
+            Some(logs) => logs.tails.has_lines(),
+            None => self.informer.feed.has_objects(),
+        };
+        if has_changes {
+            self.buffered_since.get_or_insert(now);
         }
     }
 
@@ -191,64 +181,53 @@ impl Source {
         let uid = &self.uid;
         if let Some(logs) = &mut self.logs {
             let lines = logs.tails.take_batch()?.into_iter();
-            return Some(
-                lines
-                    .map(|line| gateway_choice::line_event(uid, line))
-                    .collect(),
-            );
+            return Some(lines.map(|line| line_event(uid, line)).collect());
         }
         let objects = self.informer.feed.take_batch()?.into_iter();
-        Some(
-            objects
-                .map(|object| gateway_choice::object_event(uid, object))
-                .collect(),
-        )
+        Some(objects.map(|object| object_event(uid, object)).collect())
     }
 
     /// Sends the next changes as events to a gateway's journal, if one takes them and this core may write now.
     fn append(&mut self) {
         let now = self.context.clock.instant();
-        if self.appending.is_none() && self.waiting.is_none() {
-            self.waiting = self.take_batch().map(|events| (events, now));
-            if self.waiting.is_some() {
-                self.sent = self.read.take().unwrap_or(now);
+        if self.appending.is_none() && self.waiting_batch.is_none() {
+            self.waiting_batch = self.take_batch().map(|events| (events, now));
+            if self.waiting_batch.is_some() {
+                self.batch_read_at = self.buffered_since.take().unwrap_or(now);
             }
         }
-        let Some((events, since)) = self.waiting.take() else {
+        let Some((events, since)) = self.waiting_batch.take() else {
             return;
         };
-        let trouble = match self.choose_gateway() {
+        match self.choose_gateway() {
             Ok(gateway) => {
                 let (context, uid) = (Arc::clone(&self.context), self.uid.clone());
                 let appending = async move {
-                    let taken = gateway_choice::append(&context, &*gateway, uid, events).await;
-                    (gateway.log(), taken)
+                    let result = gateway_choice::append(&context, &*gateway, uid, events).await;
+                    (gateway.log(), result)
                 };
                 self.appending = Some(appending.boxed());
-                return;
             }
-            Err(trouble) => trouble,
-        };
-        if now.saturating_duration_since(since) < HOLD_BATCH_FOR {
-            self.waiting = Some((events, since));
-        } else {
-            self.on_append_failed(trouble);
+            Err(_) if now.saturating_duration_since(since) < HOLD_BATCH_FOR => {
+                self.waiting_batch = Some((events, since));
+            }
+            Err(trouble) => self.on_append_failed(trouble),
         }
     }
 
     /// Returns the gateway's journal that takes events at the moment, or the reason why there is none.
     fn choose_gateway(&mut self) -> Result<Arc<dyn Gateway>, Trouble> {
-        let none = |why: &str| Trouble::NoGateway(why.to_owned());
+        let no_gateway = |why: &str| Trouble::NoGateway(why.to_owned());
         if !self.context.ownership.may_write() {
-            return Err(none("this core may not write now"));
+            return Err(no_gateway("this core may not write now"));
         }
         let Some(ingestor) = self.context.ingestors.get(&self.uid) else {
-            return Err(none("the Ingestor is gone"));
+            return Err(no_gateway("the Ingestor is gone"));
         };
         let stored = ingestor.status.as_ref();
         let stored = stored.and_then(|status| status.source.as_ref());
         let may_move = || self.reporter.is_stored(stored);
-        let gateway = self.choice.choose(&self.context, may_move)?;
+        let gateway = self.gateway_choice.choose(&self.context, may_move)?;
         if !self.has_stored_cursor
             && !gateway_choice::is_up_to_date(&*gateway, &self.uid, &ingestor)
         {
@@ -260,35 +239,35 @@ impl Source {
 
     /// Returns when to check again whether a journal takes the waiting events; `None` if no events wait.
     fn next_gateway_check(&self) -> Option<Instant> {
-        let waits = self.waiting.is_some();
+        let waits = self.waiting_batch.is_some();
         waits.then(|| self.context.clock.instant() + GATEWAY_RETRY)
     }
 
-    fn on_append_result(&mut self, log: LogId, taken: Result<BatchCounts, NotTaken>) {
+    fn on_append_result(&mut self, log: LogId, result: Result<BatchCounts, NotTaken>) {
         let now = self.context.now();
-        match taken {
-            Ok(taken) => {
-                let after = now.instant.saturating_duration_since(self.sent);
-                self.sources.metrics.taken(taken, after);
-                if taken.too_large > 0 {
-                    warn!(ingestor = %self.uid, events = taken.too_large, "objects or lines are larger than an event may be, and are left out");
+        match result {
+            Ok(counts) => {
+                let latency = now.instant.saturating_duration_since(self.batch_read_at);
+                self.sources.metrics.taken(counts, latency);
+                if counts.too_large > 0 {
+                    warn!(ingestor = %self.uid, events = counts.too_large, "objects or lines are larger than an event may be, and are left out");
                 }
                 self.has_stored_cursor = true;
                 match &mut self.logs {
-                    Some(logs) => logs.tails.on_appended(now, taken.too_large),
-                    None => self.informer.feed.on_appended(now, taken.too_large),
+                    Some(logs) => logs.tails.on_appended(now, counts.too_large),
+                    None => self.informer.feed.on_appended(now, counts.too_large),
                 }
             }
             Err(error) => {
                 debug!(ingestor = %self.uid, %log, %error, "a journal accepts no events of a source");
-                let trouble = self.choice.on_rejection(&self.context, log, &error);
+                let trouble = self.gateway_choice.on_rejection(&self.context, log, &error);
                 self.on_append_failed(trouble);
             }
         }
     }
 
     fn on_append_failed(&mut self, trouble: Trouble) {
-        (self.waiting, self.read) = (None, None);
+        (self.waiting_batch, self.buffered_since) = (None, None);
         let jitter = rand::random();
         let now = self.context.now();
         match &mut self.logs {
@@ -300,28 +279,18 @@ impl Source {
         }
     }
 
-    // === the status ===
-
     fn report(&mut self) {
-        let now = self.context.now();
-        let (standing, progress) = match &self.logs {
-            None => (
-                self.informer.feed.standing(),
-                SourceProgress::Objects(self.informer.feed.progress()),
-            ),
-            Some(logs) => {
-                let of_pods = self.informer.feed.standing();
-                let follows = of_pods == FeedState::Follows;
-                let standing = if follows {
-                    logs.tails.standing()
-                } else {
-                    of_pods
-                };
-                (standing, SourceProgress::Lines(logs.tails.progress()))
+        let mut state = self.informer.feed.standing();
+        let mut progress = SourceProgress::Objects(self.informer.feed.progress());
+        if let Some(logs) = &self.logs {
+            progress = SourceProgress::Lines(logs.tails.progress());
+            // The state of the logs counts once the Pods are known.
+            if state == FeedState::Follows {
+                state = logs.tails.standing();
             }
-        };
-        self.reporter
-            .report(now, standing, progress, self.choice.log());
+        }
+        let (now, log) = (self.context.now(), self.gateway_choice.log());
+        self.reporter.report(now, state, progress, log);
     }
 }
 

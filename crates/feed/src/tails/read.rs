@@ -5,52 +5,60 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use super::{
-    CHECK_EVERY, Container, DENIED_WAIT, ENDED_WAITS, FAILING_FROM, Last, Line, Log, MOST_HELD,
-    MOST_HELD_BYTES, Mark, NEAR, Step, Tail, Tails, Unread, WAITS,
+    Container, DENIED_WAIT, ENDED_BACKOFF, FAILING_FROM, FAILURE_BACKOFF, Line, Log, MAX_HELD,
+    MAX_HELD_BYTES, Mark, OpenLog, PROBE_EVERY, REORDER_NANOS, Step, Tail, Tails, Unread,
 };
 use crate::{Missed, Now, backoff};
 
 /// Shortest and longest wait before a log is read again.
 type Waits = (Duration, Duration);
 
+impl Tail {
+    fn open_log(&self) -> Option<OpenLog> {
+        match self.step {
+            Step::Reading(log) => Some(log),
+            Step::Idle | Step::Waiting(_) => None,
+        }
+    }
+}
+
 impl Tails {
     /// Returns the next log to read from the API server, if there is one.
     pub fn next_log(&mut self, now: Now) -> Option<Log> {
-        let wakeup = self.wakeup.is_some_and(|at| at <= now.instant);
-        if !(self.needs_scan || wakeup) {
+        let is_scan_due = self.scan_at.is_some_and(|at| at <= now.instant);
+        if !(self.needs_scan || is_scan_due) {
             return None;
         }
-        let reads = |tail: &Tail| matches!(tail.step, Step::Reads { .. });
+        let is_reading = |tail: &Tail| tail.open_log().is_some();
         // After a denial, a single log is opened first, to see whether the right is there again.
-        let is_held = self.denied && self.tails.values().any(reads);
-        if is_held {
+        let is_probing = self.is_denied && self.tails.values().any(is_reading);
+        if is_probing {
             // What becomes of that one says when to go on.
-            (self.needs_scan, self.wakeup) = (false, None);
+            (self.needs_scan, self.scan_at) = (false, None);
             return None;
         }
         let Some((container, restarts)) = self.next_container(now) else {
             self.schedule_wakeup();
             return None;
         };
-        let since = self.lines.since.0.saturating_mul(1_000_000);
+        let since = self.progress.since.0.saturating_mul(1_000_000);
         let tail = self.tails.get_mut(&container)?;
-        let skipped = tail.has_skipped(restarts);
-        let skipped =
-            skipped.then(|| tail.read_until(restarts.saturating_sub(1), self.lines.since));
-        let skip_until = tail.read.filter(|last| last.restarts == restarts);
+        let gap_start = tail.gap_start(restarts.saturating_sub(1), self.progress.since);
+        let gap_start = tail.has_unread_run_before(restarts).then_some(gap_start);
+        let skip_until = tail.last_read.filter(|last| last.restarts == restarts);
         let skip_until = skip_until.map(|last| last.mark);
         let from = skip_until.map_or(since, |mark| mark.nanos);
-        let is_current = tail.logged.restarts == restarts;
-        let follows = is_current && tail.logged.runs;
-        tail.held.clear();
-        tail.step = Step::Reads {
+        let is_current = tail.status.restarts == restarts;
+        let follows = is_current && tail.status.is_running;
+        tail.held_lines.clear();
+        tail.step = Step::Reading(OpenLog {
             restarts,
             follows,
             skip_until,
-            last: None,
-            breaks_off: false,
-            before: tail.read,
-        };
+            last_received: None,
+            ends_with_error: false,
+            read_before: tail.last_read,
+        });
         let log = Log {
             pod: tail.pod.clone(),
             previous: !is_current,
@@ -58,93 +66,84 @@ impl Tails {
             since: from.div_euclid(1_000_000_000),
             container,
         };
-        if let Some(since) = skipped {
+        if let Some(since) = gap_start {
             self.record_gap(now, Missed::Lines, since);
         }
         Some(log)
     }
 
-    /// Records that there is no log to read now. The source looks again when something changes, such as a Pod, or
-    /// when the wait for a log is over.
+    /// Records that there is no log to read now, and when the first wait for a log is over.
     fn schedule_wakeup(&mut self) {
-        let followed = self.tails.values().filter(|tail| tail.followed);
-        self.failing = followed.clone().any(|tail| tail.failures >= FAILING_FROM);
-        let waits = followed.filter_map(|tail| match tail.step {
-            Step::Waits(until) if tail.next_run_to_read().is_some() => Some(until),
-            Step::Idle | Step::Waits(_) | Step::Reads { .. } => None,
+        let followed = self.tails.values().filter(|tail| tail.is_followed);
+        self.is_failing = followed.clone().any(|tail| tail.failures >= FAILING_FROM);
+        let bounds = followed.filter_map(|tail| match tail.step {
+            Step::Waiting(until) if tail.next_run_to_read().is_some() => Some(until),
+            Step::Idle | Step::Waiting(_) | Step::Reading(_) => None,
         });
-        (self.needs_scan, self.wakeup) = (false, waits.min());
+        (self.needs_scan, self.scan_at) = (false, bounds.min());
     }
 
     /// Records that a log was opened, which shows that the right to read logs is there.
     pub fn on_log_opened(&mut self, container: &Container) {
-        self.needs_scan |= self.denied;
-        self.denied = false;
+        self.needs_scan |= self.is_denied;
+        self.is_denied = false;
         if let Some(tail) = self.tails.get_mut(container)
-            && matches!(tail.step, Step::Reads { follows: true, .. })
+            && tail.open_log().is_some_and(|log| log.follows)
         {
             tail.failures = 0;
         }
     }
 
-    /// Processes a line of a container's log, which begins with its time. `is_cut`: the line was too long, and this
-    /// is its beginning.
+    /// Processes a line of a container's log, which begins with its time. `is_cut`: this is only its beginning.
     pub fn on_line(&mut self, now: Now, container: &Container, line: &Bytes, is_cut: bool) {
         let parsed = parse_line(line);
         if let Some(tail) = self.tails.get_mut(container)
-            && let Step::Reads { breaks_off, .. } = &mut tail.step
+            && let Step::Reading(log) = &mut tail.step
         {
-            *breaks_off = parsed.is_none();
+            log.ends_with_error = parsed.is_none();
         }
         let Some((nanos, text)) = parsed else {
             return;
         };
         self.correct_restart_count(now, container, nanos);
-        let since = self.lines.since.0.saturating_mul(1_000_000);
+        let since = self.progress.since.0.saturating_mul(1_000_000);
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let Step::Reads {
-            restarts,
-            skip_until,
-            last,
-            ..
-        } = &mut tail.step
-        else {
+        let Step::Reading(log) = &mut tail.step else {
             return;
         };
-        let same = last.filter(|last| last.nanos == nanos);
-        let number = same.map_or(0, |last| last.number.saturating_add(1));
+        let same_time = log.last_received.filter(|last| last.nanos == nanos);
+        let number = same_time.map_or(0, |last| last.number.saturating_add(1));
         let mark = Mark { nanos, number };
-        *last = Some(mark);
-        let restarts = *restarts;
+        log.last_received = Some(mark);
         let line = Line {
             container: container.clone(),
             pod: tail.pod.clone(),
-            restarts,
+            restarts: log.restarts,
             mark,
             text,
             is_cut,
         };
-        let Some(sought) = *skip_until else {
+        let Some(resume_mark) = log.skip_until else {
             if nanos >= since {
                 self.buffer_line(now, line);
             }
             return;
         };
-        if mark <= sought {
-            if mark == sought {
-                *skip_until = None;
-                tail.held.clear();
+        if mark <= resume_mark {
+            if mark == resume_mark {
+                log.skip_until = None;
+                tail.held_lines.clear();
             }
             return;
         }
-        tail.held.push(line);
+        tail.held_lines.push(line);
         // What a container writes to its two outputs may lie in another order than its times, by moments.
-        let is_near = nanos.saturating_sub(sought.nanos) < NEAR;
-        let bytes: usize = tail.held.iter().map(|line| line.text.len()).sum();
-        if !is_near || tail.held.len() >= MOST_HELD || bytes >= MOST_HELD_BYTES {
-            *skip_until = None;
+        let is_near = nanos.saturating_sub(resume_mark.nanos) < REORDER_NANOS;
+        let bytes: usize = tail.held_lines.iter().map(|line| line.text.len()).sum();
+        if !is_near || tail.held_lines.len() >= MAX_HELD || bytes >= MAX_HELD_BYTES {
+            log.skip_until = None;
             self.release_held_lines(now, container);
         }
     }
@@ -156,44 +155,35 @@ impl Tails {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let present = tail.logged.restarts;
-        let is_new = tail.logged.has_written(nanos);
-        let Step::Reads {
-            restarts,
-            skip_until,
-            ..
-        } = &mut tail.step
-        else {
+        let Step::Reading(log) = &mut tail.step else {
             return;
         };
-        if *restarts >= present || !is_new {
+        let restarts = tail.status.restarts;
+        if log.restarts >= restarts || !tail.status.is_from_current_run(nanos) {
             return;
         }
-        let is_whole = tail.followed_to_end.max(tail.done) >= Some(*restarts);
-        let read = tail
-            .read
-            .map_or(self.lines.since, |last| last.mark.millis());
-        *restarts = present;
-        // The last line that was read stands in the log of the previous start.
-        *skip_until = None;
-        for line in std::mem::take(&mut tail.held) {
-            let restarts = present;
+        let was_fully_read = tail.followed_to_end.max(tail.completed_run) >= Some(log.restarts);
+        let last_line = tail.last_read.map(|last| last.mark.millis());
+        let gap_start = last_line.unwrap_or(self.progress.since);
+        log.restarts = restarts;
+        // The last line that was read stands in the log of the previous run.
+        log.skip_until = None;
+        for line in std::mem::take(&mut tail.held_lines) {
             self.buffer_line(now, Line { restarts, ..line });
         }
-        if !is_whole {
-            self.record_gap(now, Missed::Lines, read);
+        if !was_fully_read {
+            self.record_gap(now, Missed::Lines, gap_start);
         }
     }
 
-    /// Sends log lines to the journal that were held back after the log was opened again, since they could be
-    /// repetitions. The last line that had been read before would have shown that, but the log doesn't have it any
-    /// more. So they count as new, and lines before them may be missing, which is recorded.
+    /// Takes the held lines as new, since the log doesn't have the last line that was read before. Records a gap:
+    /// lines before them may be missing.
     fn release_held_lines(&mut self, now: Now, container: &Container) {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let since = tail.read_until(tail.logged.restarts, self.lines.since);
-        for line in std::mem::take(&mut tail.held) {
+        let since = tail.gap_start(tail.status.restarts, self.progress.since);
+        for line in std::mem::take(&mut tail.held_lines) {
             self.buffer_line(now, line);
         }
         self.record_gap(now, Missed::Lines, since);
@@ -201,14 +191,13 @@ impl Tails {
 
     fn buffer_line(&mut self, now: Now, line: Line) {
         if let Some(tail) = self.tails.get_mut(&line.container) {
-            let (restarts, mark) = (line.restarts, line.mark);
-            tail.read = Some(Last { restarts, mark });
-            tail.ended = false;
+            tail.last_read = Some(line.as_last());
+            tail.is_at_end = false;
         }
         if line.is_cut {
             self.record_gap(now, Missed::TooLarge, line.mark.millis());
         }
-        self.bytes += line.text.len();
+        self.buffer_bytes += line.text.len();
         self.buffer.push(line);
     }
 
@@ -218,31 +207,23 @@ impl Tails {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let Step::Reads {
-            restarts,
-            follows,
-            skip_until,
-            breaks_off,
-            before,
-            ..
-        } = tail.step
-        else {
+        let Some(log) = tail.open_log() else {
             return;
         };
-        if breaks_off && !follows {
+        if log.ends_with_error && !log.follows {
             self.on_log_failed(now, container, Unread::Nothing, jitter);
             return;
         }
-        if follows {
-            tail.ended = skip_until.is_none() && restarts == tail.logged.restarts;
-            if skip_until.is_none() {
-                tail.followed_to_end = Some(restarts);
+        if log.follows {
+            tail.is_at_end = log.skip_until.is_none() && log.restarts == tail.status.restarts;
+            if log.skip_until.is_none() {
+                tail.followed_to_end = Some(log.restarts);
             }
             // Whether all was read is only known when it is read again after the container's end.
-            self.back_off(now, container, ENDED_WAITS, jitter);
+            self.back_off(now, container, ENDED_BACKOFF, jitter);
             return;
         }
-        if skip_until.is_some() {
+        if log.skip_until.is_some() {
             self.release_held_lines(now, container);
         }
         let Some(tail) = self.tails.get_mut(container) else {
@@ -251,9 +232,9 @@ impl Tails {
         (tail.step, tail.failures) = (Step::Idle, 0);
         // Where a node dies while it answers, the API server ends the answer as if it were whole. So a log was read
         // to its end when its last line is the same as before.
-        if tail.read == before {
-            tail.ended = restarts == tail.logged.restarts;
-            tail.done = Some(restarts);
+        if tail.last_read == log.read_before {
+            tail.is_at_end = log.restarts == tail.status.restarts;
+            tail.completed_run = Some(log.restarts);
             if self.buffer.is_empty() && self.in_flight.is_none() {
                 self.clear_unstored(container);
             }
@@ -268,41 +249,41 @@ impl Tails {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let Step::Reads {
-            restarts, follows, ..
-        } = tail.step
-        else {
+        let Some(log) = tail.open_log() else {
             return;
         };
         // Its file may be missing for a moment, and a kubelet that has just begun doesn't know its Pods yet.
-        let is_sure = tail.gone || tail.failures >= FAILING_FROM;
+        let is_permanent = tail.is_deleted || tail.failures >= FAILING_FROM;
         match why {
             Unread::Denied => self.on_denied(now),
             Unread::Quiet => {
-                self.denied = false;
+                self.is_denied = false;
                 (tail.step, tail.failures) = (Step::Idle, 0);
                 self.clear_unstored(container);
             }
-            Unread::Nothing if !follows && is_sure => {
-                (tail.done, tail.step, tail.failures) = (Some(restarts), Step::Idle, 0);
+            Unread::Nothing if !log.follows && is_permanent => {
+                tail.completed_run = Some(log.restarts);
+                (tail.step, tail.failures) = (Step::Idle, 0);
                 // Nothing is missing where the log went after it was read to its end, as in every rollout.
-                if !tail.ended {
-                    let since = tail.read_until(restarts, self.lines.since);
+                if !tail.is_at_end {
+                    let since = tail.gap_start(log.restarts, self.progress.since);
                     self.record_gap(now, Missed::Lines, since);
                 }
                 self.clear_unstored(container);
                 self.unfollow_if_finished(container);
                 self.drop_if_deleted(now, container);
             }
-            Unread::Nothing | Unread::Lost => self.back_off(now, container, WAITS, jitter),
+            Unread::Nothing | Unread::Lost => {
+                self.back_off(now, container, FAILURE_BACKOFF, jitter);
+            }
         }
     }
 
-    fn back_off(&mut self, now: Now, container: &Container, waits: Waits, jitter: f64) {
+    fn back_off(&mut self, now: Now, container: &Container, bounds: Waits, jitter: f64) {
         if let Some(tail) = self.tails.get_mut(container) {
             tail.failures = tail.failures.saturating_add(1);
-            let wait = backoff(tail.failures, waits, jitter);
-            tail.step = Step::Waits(now.instant + wait);
+            let wait = backoff(tail.failures, bounds, jitter);
+            tail.step = Step::Waiting(now.instant + wait);
         }
         self.drop_if_deleted(now, container);
     }
@@ -310,39 +291,37 @@ impl Tails {
     /// Returns the Pod and the container whose log the caller should request, only to see whether this core still
     /// has the right to read logs. `None`: no such check is due now.
     pub fn container_to_probe(&mut self, now: Now) -> Option<(Box<str>, Box<str>)> {
-        let checked = *self.checked.get_or_insert(now.instant);
-        if now.instant.saturating_duration_since(checked) < CHECK_EVERY {
+        let probed_at = *self.probed_at.get_or_insert(now.instant);
+        if now.instant.saturating_duration_since(probed_at) < PROBE_EVERY {
             return None;
         }
-        self.checked = Some(now.instant);
-        self.extend_crowded_gap(now);
-        let open = |tail: &Tail| matches!(tail.step, Step::Reads { follows: true, .. });
-        let found = self.tails.iter().find(|(_, tail)| open(tail));
-        found.map(|(container, tail)| (tail.pod.clone(), container.name.clone()))
+        self.probed_at = Some(now.instant);
+        self.extend_overflow_gap(now);
+        let is_followed = |tail: &Tail| tail.open_log().is_some_and(|log| log.follows);
+        let (container, tail) = self.tails.iter().find(|(_, tail)| is_followed(tail))?;
+        Some((tail.pod.clone(), container.name.clone()))
     }
 
     /// Stops reading all logs, since the right to read them is missing. After a while, one of them is tried again.
     pub fn on_denied(&mut self, now: Now) {
-        (self.denied, self.needs_scan) = (true, true);
+        (self.is_denied, self.needs_scan) = (true, true);
         for tail in self.tails.values_mut() {
-            tail.step = Step::Waits(now.instant + DENIED_WAIT);
+            tail.step = Step::Waiting(now.instant + DENIED_WAIT);
         }
     }
 
     /// Returns when to call `next_log` and `container_to_probe`.
     #[must_use]
     pub fn next_wakeup(&self) -> Option<Instant> {
-        let checks = self.checked.map(|at| at + CHECK_EVERY);
-        self.wakeup.into_iter().chain(checks).min()
+        let probe_at = self.probed_at.map(|at| at + PROBE_EVERY);
+        self.scan_at.into_iter().chain(probe_at).min()
     }
 }
 
 /// Returns the time at the beginning of a log line, in nanoseconds since 1970, and the line's text.
 fn parse_line(line: &Bytes) -> Option<(i64, Bytes)> {
-    let end = line
-        .iter()
-        .position(|byte| *byte == b' ')
-        .unwrap_or(line.len());
+    let space = line.iter().position(|byte| *byte == b' ');
+    let end = space.unwrap_or(line.len());
     let time = std::str::from_utf8(line.get(..end)?).ok()?;
     let time: jiff::Timestamp = time.parse().ok()?;
     let nanos = i64::try_from(time.as_nanosecond()).ok()?;

@@ -26,12 +26,22 @@ const BOUNDS: Bounds = Bounds {
 
 /// DNS resolver for tests that finds every name at one address, and counts how often it was asked.
 #[derive(Debug)]
-struct FixedResolver(SocketAddr, AtomicUsize);
+struct FixedResolver {
+    address: SocketAddr,
+    lookups: AtomicUsize,
+}
+
+impl FixedResolver {
+    fn new(address: SocketAddr) -> Arc<Self> {
+        let lookups = AtomicUsize::new(0);
+        Arc::new(Self { address, lookups })
+    }
+}
 
 impl Resolve for FixedResolver {
     fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        self.1.fetch_add(1, Ordering::Relaxed);
-        Box::pin(std::future::ready(Ok(vec![self.0])))
+        self.lookups.fetch_add(1, Ordering::Relaxed);
+        Box::pin(std::future::ready(Ok(vec![self.address])))
     }
 }
 
@@ -49,51 +59,46 @@ impl Drop for World {
     }
 }
 
-fn answer(path: &str) -> String {
+fn response_for(path: &str) -> String {
     let redirect =
         |to: &str| format!("HTTP/1.1 302 Found\r\nlocation: {to}\r\ncontent-length: 0\r\n\r\n");
+    let ok = |rest: &str| format!("HTTP/1.1 200 OK\r\n{rest}");
     match path {
-        "/keys" | "/open" => "HTTP/1.1 200 OK\r\ncontent-length: 4\r\n\r\nkeys".to_owned(),
-        "/until-closed" => "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\nkeys".to_owned(),
+        "/keys" | "/open" => ok("content-length: 4\r\n\r\nkeys"),
+        "/until-closed" => ok("connection: close\r\n\r\nkeys"),
         "/moved" => redirect("/keys"),
         "/moved-whole" => redirect("https://keys.example.test/keys"),
         "/away" => redirect("https://other.example.test/keys"),
         "/circle" => redirect("/circle"),
-        "/large" => format!(
-            "HTTP/1.1 200 OK\r\ncontent-length: 1001\r\n\r\n{}",
-            "x".repeat(1_001)
-        ),
-        "/endless" => format!("HTTP/1.1 200 OK\r\n\r\n{}", "x".repeat(100_000)),
-        "/cut" => "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nkeys".to_owned(),
+        "/large" => ok("content-length: 1001\r\n\r\n") + &"x".repeat(1_001),
+        "/endless" => ok("\r\n") + &"x".repeat(100_000),
+        "/cut" => ok("content-length: 9\r\n\r\nkeys"),
         _ => "HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n".to_owned(),
     }
 }
 
 impl World {
     async fn new() -> Self {
-        let made = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
+        let generated = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
         let mut ca = tempfile::NamedTempFile::new().unwrap();
-        ca.write_all(made.cert.pem().as_bytes()).unwrap();
-        let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
+        ca.write_all(generated.cert.pem().as_bytes()).unwrap();
+        let key = PrivateKeyDer::try_from(generated.signing_key.serialize_der()).unwrap();
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
-            .with_single_cert(vec![made.cert.der().clone()], key)
+            .with_single_cert(vec![generated.cert.der().clone()], key)
             .unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(config));
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         let connections = Arc::new(AtomicUsize::new(0));
-        let counted = Arc::clone(&connections);
-        #[allow(
-            clippy::disallowed_methods,
-            reason = "a server that ends with its test"
-        )]
+        let counter = Arc::clone(&connections);
+        #[allow(clippy::disallowed_methods, reason = "it ends with its test")]
         let server = tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                counted.fetch_add(1, Ordering::Relaxed);
+                counter.fetch_add(1, Ordering::Relaxed);
                 let Ok(mut stream) = acceptor.accept(socket).await else {
                     continue;
                 };
@@ -102,24 +107,22 @@ impl World {
                     && stream.read_buf(&mut head).await.unwrap_or(0) > 0
                 {}
                 let head = String::from_utf8(head).unwrap();
-                let host = head
-                    .lines()
-                    .any(|line| line.eq_ignore_ascii_case("host: keys.example.test"));
+                let has_host = head.to_lowercase().contains("\nhost: keys.example.test\r");
                 let path = head.split(' ').nth(1).unwrap_or_default();
-                if path == "/silent" || !host {
+                if path == "/silent" || !has_host {
                     std::future::pending::<()>().await;
                 }
-                drop(stream.write_all(answer(path).as_bytes()).await);
+                drop(stream.write_all(response_for(path).as_bytes()).await);
                 // Only this path is answered more than once, and its requests come in one piece.
                 while path == "/open" && stream.read(&mut [0; 1_024]).await.unwrap_or(0) > 0 {
-                    drop(stream.write_all(answer(path).as_bytes()).await);
+                    drop(stream.write_all(response_for(path).as_bytes()).await);
                 }
                 drop(stream.shutdown().await);
             }
         });
         Self {
             ca,
-            resolver: Arc::new(FixedResolver(address, AtomicUsize::new(0))),
+            resolver: FixedResolver::new(address),
             connections,
             server,
         }
@@ -149,7 +152,7 @@ async fn listed_host_is_fetched_within_bounds() {
     for path in ["/keys", "/until-closed", "/moved", "/moved-whole"] {
         assert_eq!(get(&guard, path).await.unwrap(), "keys", "{path}");
     }
-    for (path, said) in [
+    for (path, message) in [
         ("/away", "redirects to another host"),
         ("/circle", "redirects to another host, or too often"),
         ("/large", "more than 1000 bytes"),
@@ -158,7 +161,7 @@ async fn listed_host_is_fetched_within_bounds() {
         ("/none", "answered 404"),
     ] {
         let error = get(&guard, path).await.unwrap_err().to_string();
-        assert!(error.contains(said), "{path}: {error}");
+        assert!(error.contains(message), "{path}: {error}");
     }
     let short = Bounds {
         time: Duration::from_millis(300),
@@ -173,24 +176,13 @@ async fn unlisted_address_is_never_connected() {
     let world = World::new().await;
     for allowed in [&[][..], &["10.0.0.0/8"], &["127.0.0.2/32"]] {
         let error = get(&world.guard(allowed), "/keys").await.unwrap_err();
-        assert!(
-            matches!(
-                error,
-                Error::Refused {
-                    range: "a loopback",
-                    ..
-                }
-            ),
-            "{error}"
-        );
-        assert!(!error.to_string().contains("127."), "{error}");
+        let text = error.to_string();
+        assert!(text.contains("has a loopback address"), "{text}");
+        assert!(!text.contains("127."), "{text}");
     }
     assert_eq!(world.connections(), 0);
-    assert_eq!(
-        world.resolver.1.load(Ordering::Relaxed),
-        3,
-        "each name is resolved once"
-    );
+    let lookups = world.resolver.lookups.load(Ordering::Relaxed);
+    assert_eq!(lookups, 3, "each name is resolved once");
 }
 
 #[tokio::test]
@@ -204,15 +196,15 @@ async fn certificate_must_match_host() {
 #[tokio::test]
 async fn changed_certificates_are_reloaded() {
     let mut file = tempfile::NamedTempFile::new().unwrap();
-    let mut made = || {
-        let made = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
-        file.write_all(made.cert.pem().as_bytes()).unwrap();
+    let mut generated = || {
+        let generated = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
+        file.write_all(generated.cert.pem().as_bytes()).unwrap();
         file.path().to_owned()
     };
-    let trust = Trust::new(Some(made()));
+    let trust = Trust::new(Some(generated()));
     let first = trust.config().await.unwrap();
     assert!(Arc::ptr_eq(&first, &trust.config().await.unwrap()));
-    made();
+    generated();
     assert!(!Arc::ptr_eq(&first, &trust.config().await.unwrap()));
 }
 
@@ -244,11 +236,10 @@ async fn metadata_services_are_refused_in_open_networks() {
     let permits = async |address: &str| {
         let address = SocketAddr::new(address.parse().unwrap(), 443);
         let guard = Guard::new(Options {
-            allowed: Vec::new(),
-            ca: None,
-            resolver: Arc::new(FixedResolver(address, AtomicUsize::new(0))),
+            resolver: FixedResolver::new(address),
+            ..Options::default()
         });
-        guard.permitted(&target, &open).await.is_ok()
+        guard.allowed_addresses(&target, &open).await.is_ok()
     };
     assert!(permits("fd00::1").await);
     for address in ["fd00:ec2::254", "fd00:ec2::23", "fd20:ce::254"] {
