@@ -115,9 +115,10 @@ impl Events {
     async fn find_letter(&self, name: &str) -> Result<DeadLetter, ErrorResponse> {
         let id = name.parse::<wire::LetterName>()?;
         self.journal.letter(id.0).await.ok_or_else(|| {
-let detail = format!("there is no dead letter {name}: its time may be over; `zen-fabric events list` shows all");
-ErrorResponse(StatusCode::NOT_FOUND, detail)
-})
+            let hint = "its time may be over; `zen-fabric events list` shows all";
+            let detail = format!("there is no dead letter {name}: {hint}");
+            ErrorResponse(StatusCode::NOT_FOUND, detail)
+        })
     }
 }
 

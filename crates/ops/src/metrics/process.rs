@@ -40,11 +40,9 @@ impl Collector for Process {
 
     fn collect(&self) -> Vec<MetricFamily> {
         let read = |path| fs::read_to_string(path).unwrap_or_default();
-        if let Some(Ok(pages)) = read("/proc/self/statm")
-            .split(' ')
-            .nth(1)
-            .map(str::parse::<u32>)
-        {
+        let memory = read("/proc/self/statm");
+        let resident_pages = memory.split(' ').nth(1).map(str::parse::<u32>);
+        if let Some(Ok(pages)) = resident_pages {
             let page = u32::try_from(rustix::param::page_size()).unwrap_or(4096);
             self.resident_bytes.set(f64::from(pages) * f64::from(page));
         }
