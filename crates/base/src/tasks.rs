@@ -75,7 +75,8 @@ impl Tasks {
         self.spawn_tracked(name, task, || {});
     }
 
-    /// Spawns `task`, and a second task that waits for it and reports a panic. The group waits for the second.
+    /// Spawns `task`, and a supervisor that waits for it and calls `on_panic` if it panics. [`Tasks::stop`] waits for
+    /// the supervisor.
     #[expect(clippy::disallowed_methods, reason = "the one place that spawns")]
     fn spawn_tracked(
         &self,

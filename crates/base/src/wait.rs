@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use crate::time::Clock;
 
-/// Waits for an optional future, and clears it when it has finished. Without a future it waits for ever.
+/// Awaits the future in the `Option`, and then sets it to `None`. Never returns if it is `None` already.
 pub async fn optional<F: Future + Unpin>(future: &mut Option<F>) -> F::Output {
     match future {
         Some(running) => {

@@ -45,7 +45,7 @@ impl<K> Since<K> {
 pub struct Changes<K> {
     /// Number of the latest change. Later changes get higher numbers.
     latest: u64,
-    /// Number of the latest change (`latest`) when a reader last asked for changes. A key that has changed since then
+    /// Value of `latest_change` when a reader last asked for changes. A key that has changed since then
     /// keeps its number if it changes again, because no reader has seen the first change yet.
     last_read: u64,
     /// Number of the latest change whose key is forgotten. A reader that hasn't seen it must read the whole table.
@@ -71,6 +71,7 @@ impl<K: Clone + Eq + Hash> Changes<K> {
     /// Records that the value of a key was changed, added or removed.
     pub fn note(&mut self, key: &K) {
         if let Some(number) = self.number_by_key.get_mut(key) {
+            // No reader has seen the key's previous change yet, so that change covers this one too.
             if *number > self.last_read {
                 return;
             }
@@ -98,7 +99,7 @@ impl<K: Clone + Eq + Hash> Changes<K> {
         self.key_by_number.clear();
     }
 
-    /// Returns the keys whose values changed since `cursor` was given, and the next cursor.
+    /// Returns the cursor for the next call, and the keys that changed since the call that returned `cursor`.
     pub fn since(&mut self, cursor: Cursor) -> (Cursor, Since<K>) {
         self.last_read = self.latest;
         let keys = if cursor.0 < self.newest_forgotten {

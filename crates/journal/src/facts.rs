@@ -51,9 +51,9 @@ impl fmt::Display for SecretState {
 }
 
 impl SecretState {
-    /// Combines the reasons why entries of an Ingestor's `auth` have no usable keys into one text. If the endpoint
-    /// is closed, because no entry has any, the first reason is returned alone and unchanged. The Ingestor's
-    /// condition can then give programs a precise reason, such as `SecretMissing`.
+    /// Merges the key problems of all `auth` entries of an Ingestor into one state. `is_closed` means that no entry has
+    /// usable keys. Only the first problem is returned then, so that the Ingestor's condition gets a precise reason,
+    /// such as `SecretMissing`.
     #[must_use]
     pub fn of_all(mut unusable: Vec<Self>, is_closed: bool) -> Self {
         if is_closed {

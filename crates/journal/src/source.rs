@@ -212,6 +212,7 @@ impl IngestorStates for Local {
         self.facts.all()
     }
 
+    /// Returns the changes of Ingestors' event counts and states since `cursor`. `heard` is the next cursor.
     fn news(&self, cursor: NewsCursor) -> News {
         let (tallies, changed_tallies) = self.journal.tallies_since(cursor.tallies);
         let (facts, changed_facts) = self.facts.since(cursor.facts);
@@ -250,7 +251,7 @@ impl Intake for Local {
             if self.draining.is_cancelled() {
                 return Err(NotSent::Closing);
             }
-            // Without events, the log only looks whether the bucket is still the holder's.
+            // An empty batch writes nothing. It only checks that the calling core still owns the bucket.
             let ownership_check = Batch {
                 ingestor: sending.destination.clone(),
                 holder: sending.holder.clone(),

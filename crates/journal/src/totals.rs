@@ -43,9 +43,9 @@ pub fn add(sum: &mut Tally, tally: &Tally) {
 
 /// Merges the states of one Ingestor at several gateways. `None`: no gateway knows the Ingestor.
 ///
-/// The Ingestor is served if any gateway serves it, and the generation is the lowest of all. What
-/// stands in a sender's way at one gateway is kept: the worst state of a Secret, a full share of
-/// the journal, a refusal.
+/// The Ingestor is served if any gateway serves it, and the generation is the lowest of all. A problem at any gateway
+/// is kept: the worst state of a Secret, a full share of the journal, a refused spec, or an event that is stored in
+/// only one region (`single`).
 pub fn merge(per_gateway: impl IntoIterator<Item = Facts>) -> Option<Facts> {
     per_gateway.into_iter().reduce(|mut merged, facts| {
         merged.generation = merged.generation.min(facts.generation);

@@ -4,7 +4,7 @@
 //! ```text
 //!  append ─▶ stage ─▶ engine: write, sync, apply ─▶ answer        the committer, one thread
 //!                        │                 └─▶ index ─▶ fetch     a function of the entries alone
-//!                        └─▶ trim: carry what is live, remove the oldest segment
+//!                        └─▶ trim: copy what is live, remove the oldest segment
 //! ```
 //!
 //! - `format` says how segments, batches and entries lie on disk, `entry` what entries contain.
@@ -209,7 +209,7 @@ impl Wal {
         self.engine.disk.release();
     }
 
-    /// Appends an event to the journal. With `force`, the event may replay a dead letter that was replayed before.
+    /// Appends an event to the journal. With `force`, the replay of an already replayed dead letter is allowed.
     async fn append_event(&self, event: Event, force: bool) -> Result<Appended, AppendError> {
         let limit = self.engine.options.record_bytes;
         let prepared = Prepared::new(&event, headers_of(&event), force, limit)?;
@@ -219,9 +219,9 @@ impl Wal {
         self.append_prepared(prepared, admission).await
     }
 
-    /// Appends an encoded event to the journal, and waits until it is durable, or was found to be there already.
-    /// `admission` is the result of the caller's attempt to add the event to the next group commit. If that commit
-    /// is full or writes the same idempotency key, this function waits for it and tries again.
+    /// Waits until an encoded event is durable, or turns out to be a repeated delivery. `admission` is the result of
+    /// the caller's attempt to add the event to the next group commit. If that commit is full or writes the same
+    /// idempotency key, this function waits for it and tries again.
     async fn append_prepared(
         &self,
         prepared: Prepared,
@@ -233,7 +233,7 @@ impl Wal {
                     commit.wait().await?;
                     return Ok(Appended::Accepted(id));
                 }
-                // Whether that commit failed or not, the next try sees what became of the key.
+                // The commit's result is ignored: the next attempt looks up the idempotency key again.
                 Admission::RetryAfter(commit) => drop(commit.wait().await),
                 Admission::KnownKey {
                     slot,
@@ -248,8 +248,8 @@ impl Wal {
         }
     }
 
-    /// Reads from disk what is remembered of the first delivery with an idempotency key, such as the event's id.
-    /// `None`: the key's entry on disk was moved or lost since it was looked up.
+    /// Reads from disk the first delivery that had this idempotency key. `None`: the key's entry was moved or lost
+    /// since it was looked up, and the caller must try again.
     async fn read_earlier_delivery(
         &self,
         key: &KeySlot,
@@ -262,6 +262,7 @@ impl Wal {
         };
         let earlier = entry.earlier_delivery(self.engine.record_id(key.position));
         if earlier.is_none() {
+            // An unreadable entry that hasn't moved is lost, so its key is forgotten.
             let index = &mut self.engine.state().index;
             let current = index.keys.by_position(key.position);
             if current.is_some_and(|current| current.location == key.location) {

@@ -1,7 +1,7 @@
 //! Combines all parts of a journal, and all parts of what a core needs of a journal, in one trait each.
 //!
-//! What the methods do is told by the parts in [`port`](crate::port). Who has those has these, too; a
-//! type may also implement [`Journal`] or [`Source`] itself, and leave out what has a default.
+//! The traits in [`port`](crate::port) document the methods. A type that implements them gets these traits too. A type
+//! may also implement [`Journal`] or [`Source`] itself, and leave out the methods with a default.
 
 use std::{borrow::Cow, fmt, sync::Arc};
 
@@ -148,13 +148,12 @@ pub trait Source: Send + Sync + fmt::Debug + 'static {
     fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
 
     fn tally(&self, ingestor: &IngestorUid) -> Tally {
-        let all = self.tallies().into_iter();
-        let mut found = all.filter(|(uid, _)| uid == ingestor);
-        found.next().map(|(_, tally)| tally).unwrap_or_default()
+        let found = self.tallies().into_iter().find(|(uid, _)| uid == ingestor);
+        found.map(|(_, tally)| tally).unwrap_or_default()
     }
 
     /// Returns the Ingestors whose event counts or states at the gateway ([`Facts`]) have changed since an earlier
-    /// call. `heard` comes from the result of that call. This default implementation records no changes, and
+    /// call. `cursor` comes from the result of that call. This default implementation records no changes, and
     /// returns [`Since::All`]: any may have changed.
     fn news(&self, heard: NewsCursor) -> News {
         News {

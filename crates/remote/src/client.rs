@@ -125,7 +125,7 @@ fn stopped_error() -> SubscriptionError {
     SubscriptionError::Unreachable("the source is over".to_owned())
 }
 
-/// Waits for the answer to a call to the gateway. After `CALL_TIMEOUT`, returns the text of an error instead.
+/// Awaits a call to the gateway. Returns an error text if the call takes longer than `CALL_TIMEOUT`.
 async fn in_time<T>(call: impl Future<Output = T>) -> Result<T, String> {
     let answer = tokio::time::timeout(CALL_TIMEOUT, call).await;
     answer.map_err(|_elapsed| "no answer in time".to_owned())
@@ -183,9 +183,9 @@ impl Shared {
         Ok(watching.into_inner())
     }
 
-    /// Stores the event counts and states of Ingestors that the gateway sends, until the stream ends; returns why
-    /// it ended. After a reconnect, they are first collected in the empty table `snapshot`. It replaces the old
-    /// table when it has all Ingestors.
+    /// Stores the event counts and states of Ingestors that the gateway sends, and returns why the stream ended. After
+    /// a reconnect, `snapshot` is an empty table. It collects the first complete update and then replaces the old
+    /// table.
     async fn receive_states(
         &self,
         mut updates: tonic::Streaming<pb::Standing>,
@@ -223,7 +223,7 @@ impl Shared {
         }
     }
 
-    /// Ends the connection, because the gateway has restarted with another journal, `log`.
+    /// Records that the gateway has restarted with the new journal `log`, and stops this client.
     fn record_successor(&self, log: LogId) {
         if log != self.log && self.successor.set(log).is_ok() {
             warn!(log = %self.log, now = %log, "a gateway came back with another log");
@@ -240,7 +240,7 @@ impl Shared {
 }
 
 impl Remote {
-    /// Returns a channel that always has the current answer to whether the gateway can be reached.
+    /// Returns a watch channel that says whether the gateway is reachable.
     #[must_use]
     pub fn reached(&self) -> watch::Receiver<bool> {
         self.shared.is_reachable.subscribe()
@@ -252,7 +252,7 @@ impl Remote {
         self.shared.stop.cancelled().await;
         match self.shared.successor.get() {
             Some(log) => *log,
-            // The source was stopped without a successor, so there is nothing to return.
+            // The client was stopped for another reason, so no new journal will come.
             None => std::future::pending().await,
         }
     }
@@ -319,6 +319,8 @@ impl IngestorStates for Remote {
         facts.into_iter().collect()
     }
 
+    /// Returns the changes of Ingestors' event counts and states since the cursor `since`. One change log covers both,
+    /// so both parts of the next cursor (`heard`) are equal.
     fn news(&self, since: NewsCursor) -> News {
         let mut table = self.shared.table.lock();
         let (cursor, changed) = table.changes.since(since.tallies);
@@ -349,7 +351,8 @@ impl IngestorStates for Remote {
         let mut client = self.shared.client.clone();
         async move {
             let answer = in_time(client.in_force(pb::InForceRequest { ingestor })).await;
-            let text = codec::shared(answer.ok()?.ok()?.into_inner().text?);
+            let response = answer.ok()?.ok()?.into_inner();
+            let text = Arc::<str>::from(response.text?);
             Some(SpecText {
                 digest: SpecDigest::of(&text),
                 text,

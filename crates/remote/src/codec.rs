@@ -46,7 +46,7 @@ pub fn pod(text: &str) -> Option<Arc<str>> {
     is_name.then(|| text.into())
 }
 
-/// Parses the name of a core's run: `pod#incarnation`, where the incarnation is the number of the Pod's restarts.
+/// Parses the identity of a core's process: `pod#incarnation`. The incarnation rises when the Pod restarts.
 pub fn holder(text: &str) -> Result<Holder, Malformed> {
     let holder = text.parse::<names::Holder>();
     let holder = holder.map_err(|_invalid| Malformed("a holder is `pod#incarnation`"))?;
@@ -121,7 +121,7 @@ pub(crate) fn claim_at(bucket: Bucket, epoch: Epoch) -> pb::Claim {
     from_claim(&Claim { bucket, epoch })
 }
 
-/// Converts a message that names the owner of a bucket. The name is empty if no core owns the bucket.
+/// Parses a refusal that names the current owner of a bucket. The owner's name is empty if no core owns the bucket.
 pub fn fenced(fenced: pb::Fenced) -> Result<Fenced, Malformed> {
     let holder = if fenced.holder.is_empty() {
         Holder("".into())
@@ -146,7 +146,7 @@ pub fn from_fenced(fenced: &Fenced) -> pb::Fenced {
 
 // === fetches and commits ===
 
-/// Converts the number and size of the events that a core asks for, lowered to the limits for one answer.
+/// Parses the limits of a fetch, and caps them at the maximum number and size of events in one answer.
 pub fn limit(records: u32, bytes: u64) -> Result<FetchLimit, Malformed> {
     let records = NonZeroU32::new(records.min(FETCH_RECORDS));
     Ok(FetchLimit {
@@ -155,7 +155,7 @@ pub fn limit(records: u32, bytes: u64) -> Result<FetchLimit, Malformed> {
     })
 }
 
-/// Converts the position in the journal after which a core asks for events; `None` for the first events.
+/// Parses the journal position after which a fetch begins. `None`: it begins with the oldest event.
 pub fn after(after: Option<u64>) -> Result<Option<Position>, Malformed> {
     after.map(parse_position).transpose()
 }
@@ -179,6 +179,7 @@ const fn from_end(end: End) -> pb::End {
     }
 }
 
+/// Parses how many items of one event had each outcome. Items are the parts into which an event is split.
 fn parse_items(counts: Option<pb::Counts>) -> Result<Items, Malformed> {
     let counts = counts.unwrap_or_default();
     let count =
@@ -200,6 +201,7 @@ fn from_items(items: &Items) -> pb::Counts {
     }
 }
 
+/// Parses the outcome of one event, with its dead letters.
 pub fn ended(ended: pb::Ended) -> Result<Ended, Malformed> {
     let letter = |letter: pb::Letter| Letter {
         index: letter.index,
@@ -253,6 +255,7 @@ pub fn from_error(error: SubscriptionError) -> Option<Why> {
     }
 }
 
+/// Parses the reason that a gateway gives for a failed call.
 pub fn error(why: Option<Why>) -> Result<SubscriptionError, Malformed> {
     match why {
         Some(Why::Fenced(owner)) => Ok(fenced(owner)?.into()),

@@ -61,6 +61,7 @@ impl Metrics {
         registry.register(Box::new(sessions.clone()))?;
         registry.register(Box::new(records.clone()))?;
         registry.register(Box::new(refused.clone()))?;
+        // Create each series now, so that it is exported with the value 0.
         for reason in RefusalReason::ALL {
             refused.with_label_values(&[reason.as_str()]);
         }

@@ -86,9 +86,8 @@ impl Network for Peers {
     }
 }
 
-/// Starts to look up regularly the gateways that `entries` names, each as `host:port`. The returned receiver gets a
-/// report when a gateway's journal can be reached, and when it is gone. Ends when the tasks are stopped or the
-/// receiver is dropped.
+/// Starts a task that regularly resolves `entries` (`host:port`) and connects to the gateways. The returned receiver
+/// reports each journal that becomes reachable or is gone. The task ends when `tasks` stop or the receiver is dropped.
 #[must_use]
 pub fn follow(
     entries: Vec<String>,
@@ -164,22 +163,22 @@ impl Resolver {
             let result = tokio::time::timeout(LOOKUP_TIMEOUT, network.look_up(entry)).await;
             result.unwrap_or_else(|_elapsed| Err(io::ErrorKind::TimedOut.into()))
         });
-        let result = join_all(lookups).await;
-        let answers = self.entries.iter().zip(result).map(|(entry, result)| {
+        let results = join_all(lookups).await;
+        let mut answers = Vec::new();
+        for (entry, result) in self.entries.iter().zip(results) {
             match result {
                 Ok(addresses) => {
                     self.failing_entries.remove(entry);
-                    Some(addresses)
+                    answers.push(Some(addresses));
                 }
                 Err(error) => {
                     if self.failing_entries.insert(entry.clone()) {
                         warn!(%entry, %error, "a gateway's name can't be looked up; what it stood for stays");
                     }
-                    None
+                    answers.push(None);
                 }
             }
-        });
-        let answers = answers.collect();
+        }
         let diff = self.addresses.update(answers);
         for address in diff.removed {
             info!(%address, "a gateway's address is gone");
@@ -236,13 +235,14 @@ impl Resolver {
         self.pending.push(outcome.boxed());
     }
 
-    /// Reports the journal at an address that was reached, or connects again if the address has another one now.
+    /// Reacts to a connection event at a gateway's address. Reports a newly connected journal to the core, or connects
+    /// again if the gateway has restarted with another journal.
     async fn handle_outcome(&mut self, address: SocketAddr, outcome: Outcome) {
         let Some(gateway) = self.gateways.get_mut(&address) else {
             return;
         };
         match outcome {
-            // The address left and appeared again meanwhile; the newer attempt goes on.
+            // The address was removed and added again, and a newer attempt is running.
             Outcome::AddressRemoved => {}
             Outcome::Connected(source) => {
                 let log = source.log();

@@ -120,6 +120,7 @@ impl pb::journal_server::Journal for Served {
     type FollowStream = BoxStream<'static, Result<pb::Tell, Status>>;
     type WatchStream = BoxStream<'static, Result<pb::Standing, Status>>;
 
+    /// Serves one core's subscription in a task of its own. The core claims, fetches and commits over this stream.
     async fn follow(
         &self,
         request: Request<Streaming<pb::Ask>>,
@@ -143,6 +144,7 @@ impl pb::journal_server::Journal for Served {
         Ok(Response::new(messages))
     }
 
+    /// Streams the event counts and states of all Ingestors to a core: first a snapshot, and then the changes.
     async fn watch(
         &self,
         request: Request<pb::WatchRequest>,
@@ -167,6 +169,7 @@ impl pb::journal_server::Journal for Served {
         Ok(Response::new(messages))
     }
 
+    /// Returns the text of the decision spec by which an Ingestor's new events are processed.
     async fn in_force(
         &self,
         request: Request<pb::InForceRequest>,
@@ -198,6 +201,7 @@ impl pb::journal_server::Journal for Served {
         Ok(Response::new(response))
     }
 
+    /// Takes a core's report of how many Observations the cluster stores, for the gateway's page.
     async fn report_stored(
         &self,
         request: Request<pb::ReportStoredRequest>,
@@ -209,6 +213,7 @@ impl pb::journal_server::Journal for Served {
         Ok(Response::new(pb::ReportStoredResponse {}))
     }
 
+    /// Sends Observations to a Destination for a core, unless the `ShardMap` gives its bucket to another core.
     async fn send(
         &self,
         request: Request<pb::SendRequest>,
@@ -230,7 +235,8 @@ impl pb::journal_server::Journal for Served {
 }
 
 impl Shared {
-    /// Returns an error if a core gives the name of another Pod than its certificate does.
+    /// Checks that the Pod in a core's claimed identity (`pod#incarnation`) is the Pod in its TLS certificate, if that
+    /// names one.
     fn check_holder(&self, peer: &PeerIdentity, holder: &Holder) -> Result<(), Status> {
         let pod = holder.0.split('#').next().unwrap_or_default();
         match &peer.pod {

@@ -7,7 +7,8 @@ use super::{PIECE_BYTES, codec, pb};
 use base::IngestorUid;
 use journal::{Ended, Fetched};
 
-/// Splits the events that a core has asked for into messages, and marks the last message.
+/// Splits the answer to a fetch into messages. A large body continues in `Part` messages. The final message has `last`
+/// set, and its `end` says whether the Ingestor's queue has no more events.
 pub(super) fn split_records(call: u64, fetched: Fetched) -> Vec<pb::tell::What> {
     let mut pieces = Vec::new();
     let (mut batch, mut size) = (Vec::new(), 0);

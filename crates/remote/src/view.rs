@@ -44,8 +44,8 @@ impl MapView for NoMap {
     }
 }
 
-/// Returns an error for the core `holder` if the `ShardMap` assigns the bucket to another core. `None`: it doesn't,
-/// or the map is older than `epoch`, the version that assigned the bucket to `holder`.
+/// Returns a refusal for the core `holder` if the `ShardMap` assigns the bucket to another core. An epoch is a version
+/// of the map, so a map older than `epoch` is outdated and refuses nothing.
 #[must_use]
 pub fn refusal(
     owner: Option<Named>,

@@ -65,6 +65,7 @@ fn make_dir_with(dir: &Path, mut sync: impl FnMut(&Path) -> io::Result<()>) -> i
     Ok(())
 }
 
+/// Returns the parent directory: `.` for a relative path with one component, and the root for the root.
 fn parent_of(dir: &Path) -> &Path {
     match dir.parent() {
         Some(parent) if parent.as_os_str().is_empty() => Path::new("."),

@@ -67,7 +67,7 @@ impl RealDisk {
     }
 }
 
-/// Sets the mode of new files to 0600: they hold events and Secrets.
+/// Opens for reading and writing, and gives new files the mode 0600, because they hold events and Secrets.
 fn owner_only(options: &mut OpenOptions) -> &mut OpenOptions {
     options.read(true).write(true).mode(0o600)
 }
@@ -76,7 +76,7 @@ impl Disk for RealDisk {
     fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.dir)? {
-            // A name that is not UTF-8 is none of ours.
+            // The journal and the embedded API create only UTF-8 names, so other names are skipped.
             if let Ok(name) = entry?.file_name().into_string() {
                 names.push(name);
             }
@@ -91,7 +91,7 @@ impl Disk for RealDisk {
             return Ok(Arc::new(RealFile(file)));
         }
         match rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, allocate) {
-            // A file system without preallocation: the file grows as it is written.
+            // `OPNOTSUPP`: the file system has no preallocation, so the file grows as it is written.
             Ok(()) | Err(Errno::OPNOTSUPP) => Ok(Arc::new(RealFile(file))),
             Err(error) => {
                 fs::remove_file(self.dir.join(name))?;

@@ -100,6 +100,7 @@ fn overwrite(content: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
 }
 
 impl File {
+    /// Shows a change to readers at once. The change becomes durable with the next sync.
     fn change(&mut self, change: PendingWrite) {
         change.apply(&mut self.visible);
         self.unsynced.push(change);
@@ -377,6 +378,7 @@ struct SimFile {
 }
 
 impl SimFile {
+    /// Runs one disk operation with this file's id. Fails if the power is off, or was cut since the file was opened.
     fn operate<T>(&self, work: impl FnOnce(&mut Sim, u64) -> io::Result<T>) -> io::Result<T> {
         let mut sim = self.disk.sim.lock();
         if sim.power_cuts != self.power_cuts_at_open {

@@ -40,7 +40,7 @@ impl Seeded {
         usize::try_from(self.below(bound)).unwrap_or(0)
     }
 
-    /// Returns true in `percent` of a hundred cases.
+    /// Returns true with a probability of `percent` percent.
     pub fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }

@@ -45,12 +45,14 @@ impl State {
                 continue;
             };
             subscriber.dirty_queues.insert(number);
+            // Each subscriber is put on the wake list only once.
             if !std::mem::replace(&mut subscriber.is_wake_queued, true) {
                 self.subscribers.to_wake.push(*id);
             }
         }
     }
 
+    /// Wakes the subscribed cores whose queues got new events in this group commit.
     pub(super) fn wake_subscribers(&mut self) {
         for id in std::mem::take(&mut self.subscribers.to_wake) {
             if let Some(subscriber) = self.subscribers.by_id.get_mut(&id) {
@@ -67,7 +69,7 @@ impl State {
         }
     }
 
-    /// Applies the durable entries that are no events, in their order, and answers the callers that wait for them.
+    /// Applies a batch of durable control entries (all kinds but events) to the index, and answers their callers.
     pub(super) fn apply_control(&mut self, engine: &Engine, mut batch: StagedBatch, now: Millis) {
         for (location, op) in batch.take_ops() {
             match op.effect {
@@ -147,7 +149,8 @@ impl State {
         Ok(result?)
     }
 
-    /// Stores an event's outcome and passes it to those who wait for it. Returns false if the event had one already.
+    /// Records an event's outcome in the index and sends it to waiting callers. Returns false if the event had an
+    /// outcome already.
     fn apply_end(&mut self, ingestor: u32, ended: Ended) -> bool {
         let plain = PlainEnd {
             position: ended.position.0,
@@ -173,6 +176,7 @@ impl State {
         }
     }
 
+    /// Updates the location of an entry in the index, after trimming has copied it out of an old segment.
     fn apply_move(&mut self, kind: Moved, from: EntryLocation, to: EntryLocation) {
         match kind {
             Moved::Record { ingestor, position } => {

@@ -22,7 +22,7 @@ use base::{Bucket, Event, Origin, PayloadDigest, SpecDigest};
 pub(super) async fn append(engine: &Engine, batch: Batch) -> Result<BatchCounts, NotTaken> {
     let mut commits = Vec::new();
     let counts = stage_events(engine, batch, &mut commits).await;
-    // Also where the rest was refused: the caller that hears of the refusal may count on the beginning.
+    // Wait even if an event was refused: the caller relies on the events before it being durable.
     let mut synced = Ok(());
     for commit in commits {
         synced = synced.and(commit.wait().await);
@@ -46,6 +46,7 @@ async fn stage_events(
     for sourced in events {
         let event = to_event(&batch, spec_in_force(engine, &batch)?, sourced);
         let limit = engine.options.record_bytes;
+        // The flag `force` (`true`) matters only for replays of dead letters.
         let prepared = match Prepared::new(&event, headers_of(&event), true, limit) {
             Err(AppendError::TooLarge { .. }) => {
                 counts.too_large += 1;
@@ -63,7 +64,7 @@ async fn stage_events(
                     }
                     break;
                 }
-                // Whether that commit failed or not, the next try sees what became of the key.
+                // The commit's result is ignored: the next attempt looks up the idempotency key again.
                 Admission::RetryAfter(commit) => drop(commit.wait().await),
                 Admission::KnownKey { .. } => {
                     counts.known += 1;

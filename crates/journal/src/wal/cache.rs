@@ -31,9 +31,9 @@ impl Cache {
         }
     }
 
-    /// Adds a batch of events to the cache, and drops the oldest batches if the cache is too large. Returns the
-    /// empty buffer of a dropped batch that nobody reads any more. The next group commit writes into that buffer,
-    /// because memory that is used again has no page faults.
+    /// Adds a batch of events to the cache, and drops the oldest batches if the cache is too large. Returns the emptied
+    /// buffer of a dropped batch if no reader shares it. The next group commit reuses that buffer, which avoids page
+    /// faults.
     pub(super) fn push(&mut self, chunk: Chunk) -> Option<Vec<u8>> {
         self.used_bytes += chunk.bytes.len();
         self.chunks.push_back(chunk);
@@ -42,7 +42,7 @@ impl Cache {
             && let Some(mut oldest) = self.chunks.pop_front()
         {
             self.used_bytes -= oldest.bytes.len();
-            // Cut first, because the conversion moves each byte that is left.
+            // Truncate first, because `Vec::from` copies the remaining bytes.
             oldest.bytes.truncate(1);
             if oldest.bytes.is_unique() {
                 let mut buffer = Vec::from(oldest.bytes);

@@ -95,8 +95,8 @@ impl Subscribers {
         }
     }
 
-    /// Takes a bucket away from the subscriptions that claimed it under a lower epoch than the core `holder`, whose own
-    /// subscription is `except`.
+    /// Takes a bucket from all subscriptions that hold it under an older epoch, and notifies their cores.
+    /// `new_owner_id` is the subscription of `holder`, the core that has claimed the bucket.
     fn revoke_older_claims(&mut self, bucket: u16, epoch: Epoch, holder: &Holder, except: u64) {
         let ids = self.by_bucket.get(&bucket).cloned().unwrap_or_default();
         for id in ids.into_iter().filter(|id| *id != except) {
@@ -123,7 +123,7 @@ impl Subscribers {
         let Some(subscriber) = self.by_id.get_mut(&id) else {
             return false;
         };
-        // If the subscriber lost the bucket before, that news is outdated now.
+        // An unreported loss of this bucket is outdated now.
         subscriber
             .lost_buckets
             .retain(|fenced| fenced.bucket.0 != bucket);
@@ -154,7 +154,8 @@ impl State {
         send_reply(reply, Ok(refused));
     }
 
-    /// Gives the core `holder` the buckets that it has claimed under `epoch`. Those who had a lower epoch lose them.
+    /// Gives buckets to the subscription `subscriber_id` of the core `holder`, and revokes older claims to them.
+    /// Ingestors with a backlog in newly gained buckets are reported to the core as ready.
     fn transfer_buckets(&mut self, id: u64, holder: &Holder, epoch: Epoch, buckets: &[u16]) {
         let mut gained = BTreeSet::new();
         for bucket in buckets {
@@ -187,7 +188,7 @@ struct Claiming {
     staged: Vec<oneshot::Receiver<Result<Vec<Fenced>, SubscriptionError>>>,
 }
 
-/// Claims buckets for the subscriber `id` and returns the refused claims, for
+/// Claims buckets for a subscription, waits until the claims are durable, and returns the refused ones. Implements
 /// [`Subscription::claim`](crate::Subscription::claim).
 pub(super) async fn claim(
     engine: &Engine,
@@ -243,7 +244,8 @@ fn stage_claims(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, 
     Ok(claiming)
 }
 
-/// Groups the claimed buckets by epoch. A bucket that is claimed several times counts under its highest one.
+/// Groups the claimed buckets by epoch. Claims without an epoch share one newly allocated epoch. A bucket that is
+/// claimed several times counts under its highest epoch.
 fn group_by_epoch(state: &mut State, claims: &[Claim]) -> BTreeMap<Epoch, BTreeSet<u16>> {
     let without_epoch = claims.iter().filter(|claim| claim.epoch.is_none());
     let mut without_epoch = without_epoch.map(|claim| claim.bucket.0).peekable();

@@ -32,7 +32,7 @@ const PAUSE: Duration = Duration::from_micros(400);
 /// longer than a commit of several hundred events takes to be written.
 const PAUSES: u32 = 5;
 
-/// Writes the journal until it closes. A panic closes the journal too and cancels `broken`.
+/// Writes the journal until it closes. A panic closes the journal too and cancels `panicked`.
 pub(super) fn run(engine: &Engine, broken: &CancellationToken) {
     if catch_unwind(AssertUnwindSafe(|| commit_until_closed(engine))).is_err() {
         engine.close_after_panic();
@@ -60,7 +60,8 @@ impl Drop for FailOnPanic {
     }
 }
 
-/// Waits until a closing journal has written what is staged. Without a `committer` thread, writes it itself.
+/// Waits until a closing journal has written its staged entries. Without a `committer` thread, the calling thread
+/// writes them.
 pub(super) fn finish(engine: &Engine, committer: Option<JoinHandle<()>>) {
     match committer {
         // The committer has logged its panic itself, if it had one.
@@ -87,7 +88,7 @@ fn commit_until_closed(engine: &Engine) {
         }
         if next == Next::Idle {
             state.committer_idle = true;
-            // A timeout or a spurious wake-up does no harm: the loop only looks again.
+            // A timeout or a spurious wake-up is harmless: the loop checks for work again.
             let woken = engine.work_added.wait_timeout(state, idle_wait);
             let (mut state, _) = woken.unwrap_or_else(PoisonError::into_inner);
             state.committer_idle = false;

@@ -77,7 +77,7 @@ pub(super) struct Io {
 }
 
 impl Io {
-    /// Returns the newest segment, which the header of the next one will name as its predecessor.
+    /// Returns the newest segment: the one being written, or else the one that was closed last.
     pub(super) fn newest_segment(&self) -> Option<SegmentId> {
         let closed = self.previous_end.map(|end| end.segment);
         self.active.as_ref().map(|active| active.id).or(closed)
@@ -103,7 +103,7 @@ pub(super) enum Next {
 }
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // A panic while the lock was held is a bug that was reported, and the data is still usable.
+    // Poisoning is ignored: the panic was reported, and the data is still usable.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -137,7 +137,7 @@ impl Engine {
             work_added: Condvar::new(),
             options,
         };
-        // Without room for a segment the log opens all the same, because it can still serve its records.
+        // This creates the first segment. The journal opens even if that fails, so that cores can read its events.
         engine.probe_disk(&mut lock(&engine.io), now);
         engine
     }
@@ -156,7 +156,7 @@ impl Engine {
     pub(super) fn cycle(&self) -> Next {
         let mut io = lock(&self.io);
         let now = self.clock.now();
-        // Also after the clock was set back: a journal that works again is not to wait until it has caught up.
+        // `abs_diff` also counts a clock that was set back as elapsed time, so that these retries aren't delayed.
         let has_elapsed = |since: Millis, wait: i64| now.0.abs_diff(since.0) >= wait.unsigned_abs();
         if has_elapsed(io.last_sweep_at, SWEEP_MS) {
             io.last_sweep_at = now;
@@ -170,14 +170,13 @@ impl Engine {
         {
             self.probe_disk(&mut io, now);
         }
-        // Carry old records first, so that they come first in the log: a commit that is staged from
-        // now on lies behind the copy of the record that it ends.
         if io
             .trim_failed_at
             .is_some_and(|at| has_elapsed(at, PROBE_MS))
         {
             io.trim_failed_at = None;
         }
+        // Trim first, so that the copy of an old event precedes that event's outcome in the journal.
         let carried = self.trim(&mut io, now);
         let mut staged = self.state().take_staged();
         let _fail_on_panic = FailOnPanic::for_commit(&staged);
@@ -192,7 +191,7 @@ impl Engine {
         }
     }
 
-    /// Creates a new segment to see whether the disk works again.
+    /// Tries to create a new segment. The journal accepts events if that succeeds, and refuses them otherwise.
     fn probe_disk(&self, io: &mut Io, now: Millis) {
         io.last_probe_at = Some(now);
         match self.rotate(io, now) {
@@ -214,8 +213,8 @@ impl Engine {
         state.refusal = Some(failure.clone());
     }
 
-    /// Writes a group commit, in a new segment if the current one is full. `carried` has copies of old entries that are
-    /// still needed. What finds no room fails.
+    /// Writes a group commit, in a new segment if the current one is full. `copies` has the live entries that trimming
+    /// copied from old segments. Entries for which there is no room fail.
     fn commit(&self, io: &mut Io, staged: &mut Staged, mut carried: Staged, now: Millis) {
         let needed_bytes = to_u64(carried.len() + staged.len() + 3 * BATCH_HEADER);
         let has_room = |io: &Io, bytes: u64, limit: u64| {
@@ -227,8 +226,8 @@ impl Engine {
         {
             let failure = to_failure(&error);
             self.refuse_appends(&failure);
-            // Without a new segment only the last sixteenth of this one is left, for what frees
-            // room: ends first, then what trimming carries.
+            // Only the last sixteenth of the current segment is left. It is reserved for entries that free space: first
+            // outcomes of events, then the copies.
             self.state().fail_events(staged, &failure);
             let fits = |io: &Io, bytes: usize| {
                 let bytes = to_u64(bytes + 2 * BATCH_HEADER);
@@ -251,8 +250,8 @@ impl Engine {
         self.write_and_apply(io, active, staged, carried, now);
     }
 
-    /// Writes up to three batches: old entries that are still needed, then entries that are no events, and then new
-    /// events. Then syncs once and applies them.
+    /// Writes up to three batches: copies of live entries from old segments, control entries (all kinds but events),
+    /// and new events. Then syncs once, and applies the entries to the index.
     fn write_and_apply(
         &self,
         io: &mut Io,
@@ -307,8 +306,8 @@ impl Engine {
                 self.close_segment(io, &active, durable_len, end);
                 io.trim = None;
                 self.refuse_appends(&failure);
-                // If a new segment can be opened, its header cuts off the failed write. That must
-                // happen before anybody is answered.
+                // The next segment's header records where this one ends, which discards the failed write. That must
+                // happen before any caller gets the error.
                 if io.active.is_none() {
                     self.probe_disk(io, now);
                 }
@@ -372,7 +371,7 @@ impl Engine {
         let mut events = std::mem::take(&mut staged.events);
         self.state()
             .apply_control(self, std::mem::take(&mut staged.control), now);
-        // The buffer may come from a larger commit, and the cache counts only the bytes that it holds.
+        // Shrink a reused, oversized buffer: the cache's limit counts length, not capacity.
         events.bytes.shrink_to(2 * events.bytes.len());
         let mut ops = events.take_ops();
         loop {

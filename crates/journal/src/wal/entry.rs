@@ -62,7 +62,7 @@ pub(super) fn end_from_code(code: u8) -> Option<End> {
     ENDS.get(usize::from(code)).copied()
 }
 
-/// Returns the item counts of an event with only one item: 1 for the outcome `end`, and 0 for the others.
+/// Returns the item counts of an event with only one item: 1 for `outcome`, and 0 for the others.
 pub(super) fn single_item(end: End) -> Items {
     let mut items = Items::default();
     match end {
@@ -131,10 +131,12 @@ pub(super) fn put_commit<'a>(
     }
 }
 
+/// Decodes a commit entry into the Ingestor's UID, the committing core's epoch, and the outcomes of events.
 pub(super) fn read_commit(payload: &[u8]) -> Option<(&str, Epoch, Vec<PlainEnd>)> {
     let mut fields = Fields(payload);
     let ingestor = fields.text()?;
     let epoch = Epoch(fields.u64()?);
+    // An outcome takes at least 9 bytes: a position and a code.
     let count = fields.list_len(9)?;
     let mut ends = Vec::with_capacity(count);
     for _ in 0..count {
@@ -156,11 +158,13 @@ pub(super) fn put_spec(out: &mut Vec<u8>, ingestor: &IngestorUid, text: &str) {
     out.extend_from_slice(text.as_bytes());
 }
 
+/// Decodes a spec entry into the Ingestor's UID and the text of its decision spec.
 pub(super) fn read_spec(payload: &[u8]) -> Option<(&str, &str)> {
     let mut fields = Fields(payload);
     Some((fields.text()?, std::str::from_utf8(fields.0).ok()?))
 }
 
+/// Encodes the claim of the core `holder` to these buckets under `epoch`.
 pub(super) fn put_epochs(out: &mut Vec<u8>, holder: &Holder, epoch: Epoch, buckets: &[u16]) {
     put_bytes(out, holder.0.as_bytes());
     put_u64(out, epoch.0);
@@ -170,6 +174,7 @@ pub(super) fn put_epochs(out: &mut Vec<u8>, holder: &Holder, epoch: Epoch, bucke
     }
 }
 
+/// Decodes a claim entry into the claiming core, its epoch, and the claimed buckets (2 bytes each).
 pub(super) fn read_epochs(payload: &[u8]) -> Option<(Holder, Epoch, Vec<u16>)> {
     let mut fields = Fields(payload);
     let holder = Holder(Arc::from(fields.text()?));
@@ -226,7 +231,8 @@ pub(super) fn put_snapshot(out: &mut Vec<u8>, snapshot: &IngestorSnapshot<'_>) {
     }
 }
 
-/// Decodes what [`put_snapshot`] has encoded.
+/// Decodes an Ingestor's counters, a byte of flags (1: deleted, 2: has a spec), and the spec's digest. A time of
+/// `i64::MIN` means that no event was accepted yet.
 pub(super) fn read_snapshot(payload: &[u8]) -> Option<IngestorSnapshot<'_>> {
     let mut fields = Fields(payload);
     let ingestor = fields.text()?;
@@ -265,6 +271,7 @@ pub(super) fn read_snapshot(payload: &[u8]) -> Option<IngestorSnapshot<'_>> {
     })
 }
 
+/// Decodes the entry for a deleted Ingestor into its UID.
 pub(super) fn read_forget(payload: &[u8]) -> Option<&str> {
     std::str::from_utf8(payload).ok()
 }

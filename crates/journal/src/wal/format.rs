@@ -139,10 +139,12 @@ impl Kind {
 pub(super) struct Seed(u32);
 
 impl Seed {
+    /// Returns the initial value of a journal's header checksums, derived from its random salt.
     pub(super) fn for_log(salt: u64) -> Self {
         Self(crc32c::crc32c(&salt.to_le_bytes()))
     }
 
+    /// Returns the initial checksum value for batch headers, which are thus valid only in their own segment.
     fn for_segment(self, id: SegmentId) -> u32 {
         crc32c::crc32c_append(self.0, &id.to_le_bytes())
     }
@@ -185,6 +187,7 @@ impl SegmentHeader {
     /// Returns the format version that a segment's header names, also one that this build can't read. `None` if the
     /// header is damaged or not that of a journal.
     pub(super) fn format(bytes: &[u8]) -> Option<u8> {
+        // The magic number is `ZENWAL`, a zero byte, and the format version.
         let [z, e, n, w, a, l, zero, format] = array_at(bytes, 0)?;
         let crc = u32::from_le_bytes(array_at(bytes, 60)?);
         let is_ours = SEGMENT_MAGIC.starts_with(&[z, e, n, w, a, l, zero]);
@@ -294,6 +297,7 @@ pub(super) fn push_entry(
     };
     out.extend_from_slice(&header.encode(seed));
     out.extend_from_slice(payload);
+    // 24 is `ENTRY_HEADER_LEN`.
     len.saturating_add(24)
 }
 

@@ -41,7 +41,7 @@ pub(super) type FastMap<K, V> = HashMap<K, V, DefaultHashBuilder>;
 /// request that began before may still bring an event for it: its body may take 10 s.
 const SPEC_GRACE_MS: i64 = 60_000;
 
-/// An Ingestor in the journal. The rest of the journal refers to it by its number: its index in `Index::ingestors`.
+/// An Ingestor in the journal. The rest of the journal refers to it by its id: its index in `Index::ingestors`.
 #[derive(Debug)]
 pub(super) struct Ingestor {
     pub(super) uid: IngestorUid,
@@ -170,7 +170,7 @@ impl Index {
         self.numbers.get(uid).copied()
     }
 
-    /// Returns the index of an Ingestor in `ingestors`, and adds the Ingestor if it was never seen.
+    /// Returns an Ingestor's id, which is its index in `ingestors`. Adds the Ingestor if it is unknown.
     pub(super) fn number_or_insert(&mut self, uid: &IngestorUid) -> u32 {
         if let Some(number) = self.numbers.get(uid) {
             return *number;
@@ -197,7 +197,7 @@ impl Index {
         self.ingestors.get(usize::try_from(number).ok()?)
     }
 
-    /// Returns an Ingestor, and notes a change for [`Index::tallies_since`]. Every change must go through here.
+    /// Returns an Ingestor for modification, and marks its event counts as changed for [`Index::tallies_since`].
     pub(super) fn ingestor_mut(&mut self, number: u32) -> Option<&mut Ingestor> {
         let ingestor = self.ingestors.get_mut(usize::try_from(number).ok()?)?;
         self.changed_tallies.note(&number);
@@ -216,11 +216,13 @@ impl Index {
         self.segments.get(&id).copied().unwrap_or_default()
     }
 
+    /// Counts an entry of `bytes` bytes in `segment` as live (still needed), which keeps the segment on disk.
     fn add_live(&mut self, segment: SegmentId, bytes: u32) {
         self.live_bytes += u64::from(bytes);
         self.segments.entry(segment).or_default().live_entries += 1;
     }
 
+    /// Stops counting an entry of `bytes` bytes in `segment` as live (still needed).
     fn remove_live(&mut self, segment: SegmentId, bytes: u32) {
         self.live_bytes = self.live_bytes.saturating_sub(u64::from(bytes));
         if let Some(segment) = self.segments.get_mut(&segment) {
@@ -233,7 +235,7 @@ impl Index {
     /// Adds a durable event to its Ingestor's queue, counts it, and remembers its idempotency key.
     pub(super) fn add_record(&mut self, record: &NewRecord) {
         if let Some(slot) = self.queued(record.ingestor, record.position) {
-            // Trimming wrote the record again, and its old segment still exists.
+            // The event is queued already: this entry is a copy that trimming made, and the original still exists.
             self.relocate_record(record.ingestor, record.position, &slot, record.location);
             return;
         }
@@ -279,7 +281,7 @@ impl Index {
         }
     }
 
-    /// Records that the unfinished event `slot` of the Ingestor `number` was copied to `location`.
+    /// Records that the unfinished event `slot` was copied to `location`.
     fn relocate_record(
         &mut self,
         number: u32,
@@ -297,7 +299,8 @@ impl Index {
         }
     }
 
-    /// Stores the outcome of an event. Returns false and changes nothing if it is unknown or has one already.
+    /// Removes a processed event from its queue, and counts its outcome. Returns false and changes nothing if the event
+    /// isn't queued.
     pub(super) fn end_record(&mut self, number: u32, ended: &PlainEnd) -> bool {
         let Some(slot) = self.remove_from_queue(number, ended.position) else {
             return false;
@@ -309,9 +312,8 @@ impl Index {
         true
     }
 
-    /// Adds the outcome of an event to the index, when the journal is read at start. The event itself may no longer
-    /// be on disk. Its outcome is counted all the same, and only once, because a journal holds only one outcome of
-    /// each event.
+    /// Applies an event's outcome while the journal is read at start. The outcome is counted even if trimming has
+    /// removed the event itself. Nothing is counted twice, because a journal holds only one outcome of each event.
     pub(super) fn recover_end(&mut self, number: u32, ended: &PlainEnd) {
         if !self.end_record(number, ended) {
             if let Some(ingestor) = self.ingestor_mut(number) {
@@ -321,6 +323,8 @@ impl Index {
         }
     }
 
+    /// Stores an event's outcome with its idempotency key, if it has one. From then on the key counts as a live entry
+    /// of its own, because the event no longer does.
     fn end_key(&mut self, position: u64, end: End, items: Items) {
         if self.keys.is_unfinished(position)
             && let Some(key) = self.keys.set_end(position, end, items)
@@ -342,7 +346,7 @@ impl Index {
         self.forget_key(position);
     }
 
-    /// Takes an event out of the queue of the Ingestor `number`, and releases its disk space and its decision spec.
+    /// Takes an event out of its Ingestor's queue, and releases its disk space and its decision spec.
     fn remove_from_queue(&mut self, number: u32, position: u64) -> Option<Slot> {
         let ingestor = self.ingestor_mut(number)?;
         let slot = ingestor.queue.finish(position)?;
@@ -359,10 +363,11 @@ impl Index {
 
     // === Keys ===
 
-    /// Remembers an idempotency key, dropping an expired one with the same hash.
+    /// Remembers an idempotency key, dropping an expired one with the same hash. A key counts as a live entry of its
+    /// own only once its event has an outcome.
     pub(super) fn add_key(&mut self, key: &NewKey) {
         if let Some(existing) = self.keys.by_position(key.position).copied() {
-            // Trimming wrote the key again.
+            // The key is known already: this entry is a copy that trimming made.
             if existing.is_ended() {
                 self.remove_live(existing.location.segment, existing.compact_bytes);
                 self.add_live(key.location.segment, existing.compact_bytes);
@@ -388,14 +393,15 @@ impl Index {
         }
     }
 
+    /// Releases the disk space of a removed idempotency key. The key of an unfinished event has none of its own.
     fn release_key(&mut self, key: &KeySlot) {
         if key.is_ended() {
             self.remove_live(key.location.segment, key.compact_bytes);
         }
     }
 
-    /// Drops the oldest idempotency keys while there are too many. Not called while the journal is read at start,
-    /// because their order isn't known then.
+    /// Drops the oldest idempotency keys while this Ingestor or the whole journal has too many. Must not be called
+    /// during recovery until the keys are sorted.
     pub(super) fn evict_excess_keys(&mut self, number: u32) {
         while let Some(evicted) = self.keys.pop_excess(number, &self.tenants) {
             self.release_key(&evicted);

@@ -147,9 +147,8 @@ impl Options {
         usize::try_from((self.segment_bytes / 2).min(16 * MIB)).unwrap_or(usize::MAX)
     }
 
-    /// Returns the offset up to which a segment takes events. If the disk has no room for another segment, the last
-    /// sixteenth of this one still takes outcomes of events, and copies of entries that are still needed from old
-    /// segments. The old segments can then be removed.
+    /// Returns the offset up to which a segment takes new events. The last sixteenth is a reserve for a full disk. It
+    /// takes outcomes of events and copies of live entries, so that old segments can still be removed.
     pub(super) fn append_limit(&self) -> u64 {
         self.segment_bytes - self.segment_bytes / 16
     }

@@ -43,6 +43,7 @@ impl Log for Wal {
     }
 
     fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>> {
+        // The flag `force` (`true`) matters only for replays of dead letters.
         self.append_event(event, true).boxed()
     }
 
@@ -52,6 +53,7 @@ impl Log for Wal {
         headers: &[(&str, Cow<'_, str>)],
     ) -> BoxFuture<'static, Result<Appended, AppendError>> {
         let headers = headers.iter().map(|(name, value)| (*name, &**value));
+        // The flag `force` (`true`) matters only for replays of dead letters.
         let prepared = Prepared::new(&event, headers, true, self.engine.options.record_bytes);
         let admitted = prepared.and_then(|prepared| {
             let admission = self.engine.admit(&prepared)?;
@@ -59,7 +61,7 @@ impl Log for Wal {
         });
         match admitted {
             Err(error) => future::ready(Err(error)).boxed(),
-            // The usual case. Its future holds nothing of the event, since many requests wait for one commit.
+            // The usual case. The future doesn't keep the event, which saves memory while many requests wait.
             Ok((_, Admission::Staged(commit, id))) => async move {
                 commit.wait().await?;
                 Ok(Appended::Accepted(id))
@@ -101,7 +103,7 @@ impl Log for Wal {
             }
             let thread = lock(&self.committer).take();
             let finish = move || committer::finish(&engine, thread);
-            // The log is closed even if the runtime stopped before this was done.
+            // `stop` below closes the journal even if the runtime shut down before `finish` ran.
             let _finished: Option<()> = read::off_thread(finish).await;
             self.stop();
         }
@@ -125,6 +127,8 @@ impl Endpoints for Wal {
         self.engine.state().index.tallies_since(cursor)
     }
 
+    /// Returns how much of its storage quota an Ingestor uses. The quota is reported as full if the journal's remaining
+    /// space is reserved for other tenants.
     fn share(&self, ingestor: &IngestorUid) -> Share {
         let engine = &self.engine;
         let state = engine.state();
@@ -171,7 +175,7 @@ impl Letters for Wal {
 
     fn replay(&self, event: Event, force: bool) -> BoxFuture<'_, Result<RecordId, AppendError>> {
         async move {
-            // A replay has no key: the mark on the dead letter keeps it from being replayed twice.
+            // A replay needs no idempotency key: the dead letter's `replayed` mark prevents a second replay.
             let event = Event { key: None, ..event };
             match self.append_event(event, force).await? {
                 Appended::Accepted(id) => Ok(id),

@@ -59,8 +59,8 @@ fn verify_entry(bytes: &Bytes, seed: Seed) -> Entry {
     }
 }
 
-/// Reads entries of the journal. Those that lie one after the other on disk are read in one go. Most do: only
-/// entries that the journal has written again, so that it could delete an old file, are out of order.
+/// Reads journal entries, and returns one result for each source, in order. Entries that are close together on disk are
+/// read with one call.
 pub(super) fn read_all(sources: &[Source], seed: Seed) -> Vec<Entry> {
     let mut entries = Vec::with_capacity(sources.len());
     while let Some([source, following @ ..]) = sources.get(entries.len()..) {
@@ -76,7 +76,8 @@ pub(super) fn read_all(sources: &[Source], seed: Seed) -> Vec<Entry> {
     entries
 }
 
-/// Returns the locations of `first` and of those entries behind it that are read with it in one go.
+/// Returns `first` and the following locations that one read can cover: in the same segment, with gaps of at most
+/// `MAX_GAP`, and within `READ_MAX` bytes in all.
 fn run_of(first: EntryLocation, following: &[Source]) -> Vec<EntryLocation> {
     let mut end = first.offset.saturating_add(first.len);
     let mut run = vec![first];
@@ -98,7 +99,7 @@ fn run_of(first: EntryLocation, following: &[Source]) -> Vec<EntryLocation> {
     run
 }
 
-/// Reads entries that lie one behind the other in `file` by one call, and returns a result for each.
+/// Reads neighbouring entries of `file` with one call, and returns a result for each.
 fn read_run(file: &dyn DiskFile, run: &[EntryLocation], seed: Seed) -> Vec<Entry> {
     let start = run.first().map_or(0, |first| first.offset);
     let range_of = |location: &EntryLocation| {
@@ -147,7 +148,7 @@ pub(super) async fn read_off_thread(sources: Vec<Source>, seed: Seed) -> Vec<Ent
 }
 
 impl Entry {
-    /// Returns what this entry, an event or an idempotency key, says of the first delivery of the event `record`.
+    /// Decodes the details of an event's first delivery from its event entry or its idempotency key entry.
     pub(super) fn earlier_delivery(&self, record: RecordId) -> Option<EarlierDelivery> {
         let (event_id, spec, named) = match self {
             Self::Payload(Kind::Event | Kind::CarriedEvent, payload) => {
@@ -170,8 +171,8 @@ impl Entry {
 }
 
 impl Engine {
-    /// Tries once more to read an event that seemed damaged. If it is, counts it as damaged, removes it from its
-    /// Ingestor's queue and returns true. Returns false if the event may still be readable.
+    /// Reads an event again that seemed damaged. If it still is, counts it as damaged and removes it from its queue.
+    /// Returns true if the event is no longer queued, and false if it may still be readable.
     pub(super) fn confirm_damaged(&self, number: u32, position: u64) -> bool {
         let mut state = self.state();
         let Some(slot) = state.index.queued(number, position) else {
@@ -191,7 +192,7 @@ impl Engine {
         is_damaged
     }
 
-    /// Lists at most `limit` dead letters behind `after`. Only one event is in memory at a time.
+    /// Lists at most `limit` dead letters with an id above `after`. Only one event is in memory at a time.
     pub(super) fn list_letters(&self, after: Option<LetterId>, limit: usize) -> Vec<LetterSummary> {
         let mut letters = Vec::new();
         let mut from = after.map_or(0, |after| after.record.position.0);
@@ -209,6 +210,7 @@ impl Engine {
         letters
     }
 
+    /// Returns the position of the first event with dead letters at or after `from`.
     fn next_letter(&self, from: u64) -> Option<u64> {
         let state = self.state();
         let mut letters = state.index.letters.range(from..);

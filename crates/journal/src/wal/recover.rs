@@ -81,8 +81,8 @@ fn disk_error(attempt: impl Into<String>) -> impl FnOnce(io::Error) -> RecoverEr
     move |source| RecoverError::Disk { attempt, source }
 }
 
-/// Reads the journal at start, or begins a new one if there is none. `new_identity` has the id for a new journal and
-/// its salt: a random number in the checksums, so that nobody can send a body that looks like journal data.
+/// Reads the journal at start, or begins a new one if there is none. `new_identity` has the id and the checksum salt
+/// for a new journal. The salt keeps senders from forging journal entries inside a request body.
 pub(super) fn recover(
     disk: &dyn Disk,
     options: &Options,
@@ -203,9 +203,8 @@ fn open_segments(disk: &dyn Disk) -> Result<BTreeMap<SegmentId, Candidate>, Reco
     Ok(candidates)
 }
 
-/// Handles a directory in which no segment has a readable header. If a segment has data behind its header, that is
-/// damage, because the header is synced before anything follows it. If none has, the journal was never begun, and
-/// the files are removed.
+/// Begins a new journal in a directory in which no segment has a readable header, and removes the leftover files. Fails
+/// if a file has data after its header. That means damage, because a header is synced before other writes.
 fn recover_empty(
     disk: &dyn Disk,
     options: &Options,
@@ -238,15 +237,16 @@ fn recover_empty(
     })
 }
 
-/// Returns the segments of the journal, oldest first. Each names the one before it, from the newest back.
+/// Returns the segments of the journal, oldest first. Starts at `newest`, and follows each header's link to the
+/// previous segment. If a header is unreadable, the next older file is taken.
 fn segment_chain(
     candidates: &BTreeMap<SegmentId, Candidate>,
     newest: SegmentHeader,
     seed: Seed,
 ) -> Result<Vec<ChainedSegment>, RecoverError> {
     let mut chain = Vec::new();
-    // A newer file without a readable header was being created when a crash came,
-    // unless it holds batches.
+    // A newer file has no readable header. It belongs to the journal if it has batches. Otherwise a crash has
+    // interrupted its creation.
     for (id, candidate) in candidates.range(newest.id + 1..).rev() {
         let mark = durable_mark(candidate.file.as_ref(), seed, *id)
             .map_err(disk_error(format!("reading {}", format::file_name(*id))))?;
@@ -285,9 +285,8 @@ fn segment_chain(
     Ok(chain)
 }
 
-/// Checks that the journal itself has removed the segment `missing`, which a newer segment names as the one before
-/// it. The journal removes its oldest segment first, and each removal is durable before the next one. So if an even
-/// older segment is still there and holds entries, `missing` was not removed but lost, and this fails.
+/// Checks that the segment `missing` was trimmed and not lost. Trimming removes segments oldest first, each one durably
+/// before the next. So an older segment that still has entries proves a loss.
 fn check_no_gap(
     candidates: &BTreeMap<SegmentId, Candidate>,
     missing: SegmentId,
@@ -307,7 +306,8 @@ fn check_no_gap(
     Ok(())
 }
 
-/// Makes those parts of segments durable that a crash may have left unsynced.
+/// Rewrites and syncs the ends of segments that a crash may have left unsynced. Each tail is a segment with a start and
+/// an end offset.
 #[cfg_attr(
     not(feature = "testing"),
     expect(unused_variables, reason = "for a planted mistake")
@@ -331,9 +331,8 @@ fn make_tails_durable(
     Ok(())
 }
 
-/// Makes the part of a segment durable that a crash may have left unsynced, before it is served. A sync alone is
-/// not enough: after a failed sync the system takes the pages for clean, and the next sync reports success without
-/// having written them. So the data is written again first.
+/// Rewrites and syncs a range of a segment that a crash may have left unsynced. A sync alone is not enough: after a
+/// failed sync the kernel marks the pages as clean, and the next sync succeeds without writing them.
 fn make_durable(file: &dyn DiskFile, from: u64, end: u64) -> io::Result<()> {
     const CHUNK: usize = 256 * 1024;
     let mut bytes = vec![0; CHUNK];
@@ -366,7 +365,8 @@ struct LogReader {
 }
 
 impl LogReader {
-    /// Reads one segment into the index, and returns where it ends.
+    /// Reads one segment into the index. Returns where its valid data ends, and from where on it may be unsynced.
+    /// `closed_len` is the segment's length according to the next segment's header, if there is one.
     fn read_segment(&mut self, segment: &ChainedSegment) -> io::Result<SegmentExtent> {
         self.next_position = self.next_position.max(segment.next_position);
         let file = segment.file.as_ref();
@@ -425,8 +425,8 @@ impl LogReader {
                     .unwrap_or_default()
             },
         );
-        // If only the header is marked as durable, not even that is sure: the first batch, which
-        // makes the mark, is written with the header before anything is synced.
+        // A mark that covers only the header proves nothing: the first batch, which has that mark, is written together
+        // with the header before any sync.
         let synced_len = if durable_len > to_u64(SEGMENT_HEADER) {
             durable_len
         } else {

@@ -123,6 +123,7 @@ impl<'f> Scanner<'f> {
         self
     }
 
+    /// Returns the current offset and the end of the current batch, for [`Scanner::resume`].
     pub(super) fn progress(&self) -> (u64, u64) {
         (self.offset, self.batch_end)
     }
@@ -139,7 +140,8 @@ impl<'f> Scanner<'f> {
         }
     }
 
-    /// Reads a batch's header. An invalid one ends the segment if it may be unsynced, and is skipped as damage if not.
+    /// Reads a batch's header. An invalid header after `durable_len` ends the segment: it is unused space or a torn
+    /// write. An invalid header before `durable_len` is damage, and scanning continues at the next valid one.
     fn next_batch(&mut self) -> io::Result<Option<Item<'_>>> {
         let offset = self.offset;
         let header = if offset + to_u64(BATCH_HEADER) <= self.end {
@@ -219,7 +221,8 @@ impl<'f> Scanner<'f> {
         }))
     }
 
-    /// Reports an invalid entry and skips it. `next_entry` is where the following one begins, if that is known.
+    /// Handles an invalid entry. After `durable_len` it is a torn write, which ends the scan. Before that it is damage,
+    /// and is skipped. `next_entry` is the offset of the following entry, if that is known.
     fn skip_bad_entry(&mut self, next_entry: Option<u64>) -> io::Result<Option<Item<'_>>> {
         let offset = self.offset;
         if offset >= self.durable_len {
@@ -248,8 +251,8 @@ impl<'f> Scanner<'f> {
     }
 }
 
-/// Returns the offset up to which the segment was surely synced. Each batch in it names the offset that was synced
-/// before the batch was written, and the highest one is returned. `None`: there is no batch.
+/// Returns the offset up to which a segment is known to be synced: the highest `durable_len` in its batch headers.
+/// `None`: the segment has no batch.
 pub(super) fn durable_mark(
     file: &dyn DiskFile,
     seed: Seed,

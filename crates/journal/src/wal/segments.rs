@@ -90,10 +90,9 @@ impl Engine {
         self.disk.sync_dir()
     }
 
-    /// Empties the file of a new segment whose creation has failed, before the journal goes on writing to the
-    /// previous one. The new file's header says where the previous segment ends, so if a power cut left that header
-    /// on disk, everything that was written to the previous segment later would be ignored. If the file can't be
-    /// emptied durably, the previous segment is closed for good.
+    /// Empties and removes a new segment whose creation has failed. Its header records where the previous segment ends.
+    /// If that header survived a power cut, recovery would ignore all later writes to the previous segment. So the
+    /// previous segment is closed for good if the new file can't be emptied durably.
     fn discard_failed_segment(
         &self,
         io: &mut Io,
@@ -105,14 +104,14 @@ impl Engine {
         let is_emptied = self.options.has_mutant(Mutant::KeepHeaderAfterFailedSync)
             || file.truncate(0).and_then(|()| file.sync()).is_ok();
         #[cfg(not(feature = "testing"))]
-        let emptied = file.truncate(0).and_then(|()| file.sync()).is_ok();
+        let is_emptied = file.truncate(0).and_then(|()| file.sync()).is_ok();
         if !is_emptied && let (Some(active), Some(end)) = (io.active.clone(), previous) {
             warn!(
                 segment = active.id,
                 "a segment could be neither begun nor taken back; the one before it is closed for good"
             );
             self.close_segment(io, &active, end.len, end.len);
-            // Entries read from it to be carried are not written in this round, so trimming must begin anew.
+            // The entries that trimming has read are not written in this round, so it must start over.
             io.trim = None;
         }
         if let Err(error) = self.disk.remove(name) {
@@ -177,6 +176,7 @@ impl Engine {
         true
     }
 
+    /// Syncs the directory if the last removal of a segment isn't durable yet.
     fn sync_removals(&self, io: &mut Io) -> io::Result<()> {
         #[cfg(feature = "testing")]
         if self.options.has_mutant(Mutant::UnorderedRemovals) {

@@ -99,7 +99,7 @@ pub(super) struct StagedBatch {
 }
 
 impl StagedBatch {
-    /// Creates an empty batch in `buffer`, with memory for `ops` entries of `bytes` bytes in all.
+    /// Creates an empty batch in `buffer`, with memory for `entries` entries of `bytes` bytes in all.
     fn with_capacity(mut buffer: Vec<u8>, bytes: usize, ops: usize) -> Self {
         if buffer.capacity() < bytes {
             buffer = Vec::with_capacity(bytes);
@@ -119,6 +119,7 @@ impl StagedBatch {
         self.bytes.len()
     }
 
+    /// Encodes an entry into the batch. `effect` is applied to the state in memory once the entry is durable.
     pub(super) fn push(
         &mut self,
         engine: &Engine,
@@ -154,6 +155,7 @@ impl StagedBatch {
         ops.map(|op| (location_of(&op), op)).collect()
     }
 
+    /// Converts a written batch into an element of the read cache. `None`: the batch is empty.
     pub(super) fn into_chunk(self) -> Option<Chunk> {
         let (segment, offset) = self.written_to;
         let offset = u32::try_from(offset).ok()?;
@@ -301,6 +303,7 @@ impl State {
         segments.map(|segment| segment.bytes).sum()
     }
 
+    /// Returns the size of all entries that are still needed, including the newest segment's snapshot of counters.
     pub(super) fn live_bytes(&self) -> u64 {
         self.index.live_bytes + self.snapshot_bytes
     }
@@ -366,6 +369,7 @@ impl State {
         }
     }
 
+    /// Clears the marks that [`State::reserve_ends`] has set, after the write has succeeded or failed.
     pub(super) fn release_ends<'a>(&mut self, ends: impl IntoIterator<Item = &'a Ended>) {
         for ended in ends {
             self.pending_ends.remove(&ended.position.0);
@@ -384,7 +388,7 @@ impl State {
         for subscriber in self.subscribers.by_id.values() {
             subscriber.notify.notify_waiters();
         }
-        // Dropping the senders tells those who wait for an end that none will come.
+        // Dropping the senders wakes the callers that wait for an outcome.
         self.waiters.clear();
     }
 

@@ -79,6 +79,7 @@ impl WalSubscription {
         Self::ensure_open(state)?;
         let bucket = Bucket::of(ingestor);
         let Some(epoch) = self.claimed_epoch(state, bucket) else {
+            // The error names the bucket's owner, or epoch 0 and an empty name if no core ever claimed the bucket.
             let stored = state.index.epoch(bucket.0).cloned();
             let (epoch, holder) = stored.unwrap_or_else(|| (Epoch(0), Holder("".into())));
             return Err(Fenced {
@@ -104,7 +105,7 @@ impl WalSubscription {
         loop {
             let notified = notify.notified();
             tokio::pin!(notified);
-            // Register before the look below, so that no record slips in between unnoticed.
+            // Register before checking the queues, so that no notification is missed.
             notified.as_mut().enable();
             let queues = self.take_ready_queues()?;
             if !queues.is_empty() {
@@ -132,7 +133,7 @@ impl WalSubscription {
         Ok(queues.collect())
     }
 
-    /// Chooses the unfinished events behind `after` that fit into `limit`. `None`: the Ingestor's queue has none.
+    /// Chooses the unfinished events after the position `after` that fit into `limit`. `None`: there are none.
     fn plan_fetch(
         &self,
         ingestor: &IngestorUid,
@@ -165,20 +166,20 @@ impl WalSubscription {
         Ok((!plan.positions.is_empty()).then_some(plan))
     }
 
-    /// Reads an Ingestor's unfinished events behind `after`, up to `limit`. Damaged ones are counted and skipped.
+    /// Reads an Ingestor's unfinished events after the position `after`, up to `limit`. Counts and skips damaged ones.
     async fn fetch_records(
         &self,
         ingestor: IngestorUid,
         after: Option<Position>,
         limit: FetchLimit,
     ) -> Result<Fetched, SubscriptionError> {
-        // There may be more records behind these.
+        // `end: false` tells the core that the queue may have more events.
         let partial = |records| Fetched {
             records,
             end: false,
         };
-        // Return what was read before the record that can't be read now; the next fetch begins with
-        // it. If there is nothing before it, the fetch fails.
+        // After a read error, return the events read so far, or fail if there are none. The next fetch retries the
+        // unreadable event.
         let stop_early = |records: Vec<Record>, why: &str| {
             if records.is_empty() {
                 return Err(SubscriptionError::Disk(why.to_owned()));

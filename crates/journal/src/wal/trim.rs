@@ -1,10 +1,9 @@
 //! Frees disk space: reads the oldest segment (journal file), writes the entries that are still needed again at the
 //! end of the journal, and removes the file.
 //!
-//! The oldest segment goes first, so that the log is always one unbroken run of segments. Then a
-//! commit is never older than the record that it ends, and the run alone tells what is live.
-//! Carried entries are written before what was staged in the same round, while everything durable
-//! is applied. So when a record is carried, no end of it lies in the log before its copy.
+//! The oldest segment goes first, so that the journal is always one unbroken run of segments. An outcome is then never
+//! older than its event, and the run alone tells what is live. Copies are written before the entries that were staged
+//! in the same round, while everything durable is applied. So no outcome of an event precedes its copy.
 
 use std::{borrow::Cow, io, sync::Arc};
 
@@ -36,13 +35,12 @@ const CARRY_MAX: usize = 1024 * 1024;
 const READ_MIN: u64 = 256 * 1024;
 
 impl Engine {
-    /// Returns how many bytes of old segments to read now. Their needed entries are copied, so that the files can
-    /// be removed. `None`: the disk holds little that isn't needed.
+    /// Returns how many bytes of old segments trimming (compaction) should read in this round. `None`: the disk holds
+    /// little dead data, or trimming can't run now.
     ///
-    /// The goal is disk ≤ 2 × live + 2 segments: one of the two is being written, and the other
-    /// may just have been closed. Trimming begins at 1.5 × live and reads ever more for each
-    /// byte that was appended or freed. If a share p of the log is dead, reading 1/p bytes
-    /// makes room for one.
+    /// The goal is disk ≤ 2 × live + 2 segments: one of the two is being written, and the other may just have been
+    /// closed. Trimming begins at 1.5 × live. The budget is a multiple of the bytes that were appended or freed since
+    /// the last round, and the multiple grows with the amount of dead data.
     fn trim_budget(&self, io: &Io) -> Option<u64> {
         let active = io.active.as_ref().filter(|_| io.trim_failed_at.is_none())?;
         let state = self.state();
@@ -50,7 +48,7 @@ impl Engine {
         let active_bytes = state.index.segment(active.id).bytes;
         let closed = state.disk_bytes() - active_bytes;
         drop(state);
-        // Near the total size, only what the total leaves may be dead.
+        // In a nearly full journal, the size limit lowers the goal of 2 × live.
         let options = &self.options;
         let usable = options
             .total_bytes
@@ -75,8 +73,8 @@ impl Engine {
         self.trim_budget(io).is_some()
     }
 
-    /// Makes one attempt to free disk space. Returns entries of old segments that are still needed, and that must
-    /// be written again before new ones.
+    /// Does one round of trimming (compaction): removes old segments that are no longer needed, and reads on in the
+    /// oldest one. Returns copies of its live entries, which the caller must write before any new entries.
     pub(super) fn trim(&self, io: &mut Io, now: Millis) -> Staged {
         let live = self.state().index.live_bytes;
         io.churn_bytes += io.last_live_bytes.saturating_sub(live);
@@ -112,7 +110,7 @@ impl Engine {
                     budget = budget.saturating_sub(bytes_read.max(1));
                 }
                 Err(error) => {
-                    // The segment stays. When it is read again, what was carried is recognised by its new place.
+                    // The segment stays. The next attempt skips the copied entries, because their locations differ.
                     warn!(%error, segment = id, "reading a segment to trim it failed");
                     io.trim = None;
                     io.trim_failed_at = Some(now);
@@ -132,16 +130,15 @@ impl Engine {
         }
     }
 
-    /// Returns how many bytes of old segments to read if the disk has no room for another one: the size of one
-    /// segment. Their needed entries are copied, so that the files can be removed. `None`: the disk has room, or
-    /// nothing can be freed now.
+    /// Returns the trimming budget for a full disk: one segment's worth of bytes to read. `None`: the disk isn't full,
+    /// no segment is open for the copies, or trimming has just failed.
     fn budget_when_disk_full(&self, io: &Io) -> Option<u64> {
         io.active.as_ref().filter(|_| io.trim_failed_at.is_none())?;
         let refusal = self.state().refusal.clone();
         (refusal == Some(CommitFailure::NoSpace)).then_some(self.options.segment_bytes)
     }
 
-    /// Returns the oldest closed segment, and whether no entry in it is needed any more.
+    /// Returns the oldest segment, and whether it has no live entries. `None`: it is also the newest segment.
     fn oldest_closed_segment(&self, io: &Io) -> Option<(SegmentId, bool)> {
         let state = self.state();
         let (id, segment) = state.index.segments.first_key_value()?;
@@ -194,7 +191,8 @@ impl Engine {
         has_lost_specs
     }
 
-    /// Reads at most `budget` more bytes of an old segment, and writes the entries again that are still needed.
+    /// Reads about `budget` more bytes of an old segment, and adds copies of its live entries to `out`. Returns the new
+    /// progress and the number of bytes read.
     fn copy_live_entries(
         &self,
         trim: Trim,
@@ -285,7 +283,7 @@ impl State {
                 // Position 0 says that this entry doesn't put the spec in force: another may be in force by now.
                 is_live.then(|| verbatim(Kind::Spec, 0, Moved::Spec { digest }))
             }
-            // These are never carried: the snapshot at the head of every later segment holds what they say.
+            // These are never copied: the snapshot at the head of every later segment holds what they say.
             Kind::Commit | Kind::Epochs | Kind::Tally | Kind::Forget => None,
         }
     }
@@ -367,6 +365,7 @@ impl State {
         })
     }
 
+    /// Returns whether the entry at `location` is still needed for the idempotency key of a processed event.
     fn is_key_live_at(&self, position: u64, location: EntryLocation) -> bool {
         let key = self.index.keys.by_position(position);
         key.is_some_and(|key| key.is_ended() && key.location == location)

@@ -69,6 +69,7 @@ impl State {
         })
     }
 
+    /// Returns whether the event at `position` is still queued. Searches all queues unless the event is recent.
     fn is_unfinished(&self, position: u64) -> bool {
         if let Some(number) = self.recent_events.get(position) {
             return self.index.queued(number, position).is_some();

@@ -57,7 +57,7 @@ impl PartialFetch {
     /// Adds the events of one message. Refuses them if they exceed the fetch's limits or are out of order.
     fn add_records(&mut self, records: Vec<pb::Record>) -> Result<(), Malformed> {
         for record in records {
-            // Only the record that passes the limit may lie beyond it.
+            // The last record may exceed the byte limit, but no record may follow it.
             if self.received.len() >= self.max_records || self.received_bytes > self.max_bytes {
                 return Err(Malformed("more records than were asked for"));
             }
@@ -149,7 +149,7 @@ impl PendingCalls {
         self.by_number.get_mut(&call)?.fetch.as_mut()
     }
 
-    /// Passes the received events to the caller. `end` says whether the Ingestor's queue has no more.
+    /// Passes the events of a finished fetch to the caller. `end` is true if the Ingestor's queue has no more events.
     fn complete_fetch(&mut self, call: u64, end: bool) -> Result<(), Malformed> {
         if let Some(fetch) = self.partial_fetch(call) {
             if fetch.missing_bytes > 0 {

@@ -103,6 +103,7 @@ impl Inner {
             let reason = match self.connect(&queue.0).await {
                 Ok(messages) => {
                     backoff = Backoff::default();
+                    // `open` waits only for the result of the first attempt.
                     first_attempt.send_if_modified(|first| first.replace(Ok(())).is_none());
                     self.receive(messages).await
                 }
@@ -121,6 +122,7 @@ impl Inner {
         }
     }
 
+    /// Forgets the current connection, and fails all calls that wait for an answer with `error`.
     fn disconnect(&self, error: &SubscriptionError) {
         let mut state = self.state.lock();
         state.outbox = None;
@@ -128,7 +130,8 @@ impl Inner {
         state.pending.fail_all(error);
     }
 
-    /// Opens a new connection to the gateway, and asks on it for the events of every bucket that the core owns.
+    /// Opens a new stream to the gateway, checks that it still has the same journal, and claims the core's buckets
+    /// again.
     async fn connect(&self, queue: &Arc<Queue>) -> Result<Streaming<pb::Tell>, Status> {
         let holder = self.holder.0.as_ref().to_owned();
         queue.try_push(CoreMessage::Open(pb::Open { holder }));
@@ -201,7 +204,7 @@ impl Inner {
         }
     }
 
-    /// Processes a message from the gateway: news about events and buckets, or the answer to a call.
+    /// Processes a message from the gateway: Ingestors with new events, a lost bucket, or the answer to a call.
     fn handle(&self, message: GatewayMessage) -> Result<(), Malformed> {
         let mut state = self.state.lock();
         match message {

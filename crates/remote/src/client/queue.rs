@@ -52,7 +52,7 @@ impl Queue {
         true
     }
 
-    /// Adds a message by which the core gives up buckets, or extends the last one in the queue if that does the same.
+    /// Queues a message that releases buckets. Merges it into the last queued message if that is a release too.
     pub(super) fn release(&self, buckets: &[Bucket]) {
         let numbers = buckets.iter().map(|bucket| u32::from(bucket.0));
         let mut state = self.state.lock();
@@ -92,8 +92,7 @@ impl Queue {
     pub(super) fn stream(self: Arc<Self>) -> impl Stream<Item = pb::Ask> + Send + 'static {
         stream::unfold(self, |queue| async move {
             loop {
-                // There is a single reader, and `Notify` keeps a permit for it: a message put
-                // before it waits is not missed.
+                // No message is missed between `pop` and the wait: `Notify` stores a permit for the only reader.
                 if let Poll::Ready(next) = queue.pop() {
                     return next.map(|ask| (ask, queue));
                 }

@@ -16,7 +16,7 @@ use journal::batch::{Batch, BatchCounts, NotTaken, Sourced};
 /// object, and its JSON may be several times as long.
 pub const MOST_BODY: usize = 8 * 1024 * 1024;
 
-/// Converts the fields that all events of a batch have in common.
+/// Parses the header of a batch of events. The events follow in later messages.
 pub fn batch(batch: pb::Batch) -> Result<Batch, Malformed> {
     Ok(Batch {
         ingestor: ingestor(batch.ingestor)?,
@@ -83,7 +83,8 @@ impl Incoming {
     }
 }
 
-/// Splits a batch of events into messages for a gateway.
+/// Splits a batch of events into messages for a gateway: a header, and then lists of events. A large body ends its
+/// list, and continues in `Part` messages.
 pub fn from_batch(batch: Batch) -> Vec<pb::AppendRequest> {
     let head = pb::Batch {
         ingestor: batch.ingestor.0.as_ref().to_owned(),
@@ -148,7 +149,7 @@ pub fn from_outcome(outcome: Result<BatchCounts, NotTaken>) -> Option<pb::Append
     Some(pb::AppendResponse { outcome })
 }
 
-/// Converts a gateway's message with the result of storing a batch of events.
+/// Parses a gateway's answer to a batch of events: the counts, or the reason for the refusal.
 pub fn outcome(response: pb::AppendResponse) -> Result<BatchCounts, NotTaken> {
     let malformed = |error: Malformed| NotTaken::Unreachable(error.to_string());
     match response.outcome {

@@ -6,7 +6,8 @@ use super::{Malformed, epoch, fenced, from_fenced, holder, ingestor};
 use crate::pb::{self, send_response::Outcome};
 use journal::outgoing::{Answer, NotSent, Sending};
 
-/// Converts a core's request to a gateway to send Observations to a Destination.
+/// Parses a core's request to send Observations to a Destination. `others` counts, by severity, the further
+/// Observations that the message only mentions.
 pub fn sending(request: pb::SendRequest) -> Result<Sending, Malformed> {
     let others = <[u64; 5]>::try_from(request.others);
     Ok(Sending {
@@ -54,7 +55,7 @@ pub fn from_sent(outcome: Result<Answer, NotSent>) -> Option<pb::SendResponse> {
     Some(pb::SendResponse { outcome })
 }
 
-/// Converts a gateway's message with the result of sending Observations to a Destination.
+/// Parses a gateway's result of sending Observations to a Destination: the receiver's answer, or why there is none.
 pub fn sent(response: pb::SendResponse) -> Result<Answer, NotSent> {
     let malformed = |error: Malformed| NotSent::Unreachable(error.to_string());
     match response.outcome {

@@ -9,6 +9,7 @@ use journal::{
 
 use super::Malformed;
 
+/// Converts an Ingestor's event counts from their protobuf form.
 #[must_use]
 pub fn tally(tally: &pb::Tally) -> Tally {
     let events = tally.events.unwrap_or_default();
@@ -57,7 +58,7 @@ pub fn from_tally(tally: &Tally) -> pb::Tally {
     }
 }
 
-/// Converts a message into an Ingestor's state at a gateway. Refuses one that gives two reasons for one fault.
+/// Parses an Ingestor's state at a gateway. Fails if mutually exclusive fields are set together.
 pub fn facts(facts: pb::Facts) -> Result<Facts, Malformed> {
     let secret = match (facts.secret_missing, facts.secret_forbidden, facts.no_keys) {
         (None, None, None) => SecretState::Usable,
@@ -121,6 +122,7 @@ fn from_refused_requests(requests: &RefusedRequests) -> pb::RefusedRequests {
     }
 }
 
+/// Converts an Ingestor's state at a gateway into protobuf, where each enum becomes several optional fields.
 #[must_use]
 pub fn from_facts(facts: &Facts) -> pb::Facts {
     let (missing, forbidden, unfit, no_keys) = match &facts.secret {

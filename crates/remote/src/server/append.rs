@@ -25,7 +25,8 @@ pub(super) const MAX_BATCHES: usize = 16;
 
 const PART_MISSING: Malformed = Malformed("a part of a body is missing");
 
-/// Stores a batch of events that a core sends from a source inside the cluster, and returns the result.
+/// Stores a batch of events that a core streams from a source inside the cluster. The first message is the header. The
+/// body of a large event continues in `Part` messages, and `incoming` holds the event until it is complete.
 pub(super) async fn run(
     shared: &Shared,
     peer: &PeerIdentity,

@@ -119,6 +119,7 @@ pub(super) async fn run(
 }
 
 impl Session<'_> {
+    /// Runs the session's four loops concurrently, until one of them ends.
     async fn serve(&self, requests: Streaming<pb::Ask>) -> Result<(), Status> {
         let (bucket_requests, receiver) = mpsc::channel(MAX_CALLS);
         tokio::select! {
@@ -163,7 +164,7 @@ impl Session<'_> {
                     let claims = claims.map_err(|error| self.malformed(error))?;
                     let call = claim.call;
                     let claim = BucketRequest::Claim { call, claims };
-                    // The queue is full only when one claim takes as long as `MAX_CALLS` others; then all wait.
+                    // This waits only if `MAX_CALLS` requests are queued behind a slow claim.
                     drop(bucket_requests.send(claim).await);
                 }
                 CoreMessage::Release(release) => {
@@ -184,6 +185,7 @@ impl Session<'_> {
 
     // === buckets ===
 
+    /// Carries out the core's claims and releases of buckets one at a time, in the order of their arrival.
     async fn apply_bucket_requests(
         &self,
         mut bucket_requests: mpsc::Receiver<BucketRequest>,
@@ -220,6 +222,7 @@ impl Session<'_> {
                 Ok(more) => refused.extend(more),
                 Err(error) => return self.answer(call, Err(error)).await,
             }
+            // Claim a bucket again if another core took it right after the grant. The refusal then names the new owner.
             let is_lost = |claim: &Claim| {
                 self.subscription.epoch(claim.bucket).is_none()
                     && refused.iter().all(|fenced| fenced.bucket != claim.bucket)
@@ -236,7 +239,7 @@ impl Session<'_> {
                 continue;
             };
             // A newer map may have come since the first check. Maps that come from here on are
-            // checked by `follow_map`, which sees this claim.
+            // checked by `watch_shard_map`, which sees this claim.
             if let Some(fenced) = self.fenced_by_map(claim.bucket, epoch) {
                 self.subscription.release(&[claim.bucket]);
                 held.remove(&claim.bucket);
@@ -254,8 +257,9 @@ impl Session<'_> {
         self.send(GatewayMessage::Claimed(claimed)).await
     }
 
-    /// Tells the core that another one has taken over a bucket, unless it has got the bucket again meanwhile.
-    /// `revoked_epoch` is the claim that a newer `ShardMap` ends; `None` if the journal itself has ended it.
+    /// Tells the core that another core has taken over a bucket, unless it has claimed the bucket again since.
+    /// `revoked_epoch` is the epoch of the claim that a newer `ShardMap` revokes. `None`: the journal reported the
+    /// loss.
     async fn report_lost(
         &self,
         fenced: &Fenced,
@@ -294,7 +298,7 @@ impl Session<'_> {
         let mut map_changes = self.shared.map.changes();
         loop {
             if map_changes.changed().await.is_err() {
-                // No more maps will come; the epochs that the log has stored still fence.
+                // No more maps will come. The epochs stored in the journal still fence replaced cores.
                 std::future::pending::<()>().await;
             }
             let held = self.held.lock().await.clone();
@@ -337,6 +341,7 @@ impl Session<'_> {
         self.send(message?).await
     }
 
+    /// Answers a core's request for events, in as many messages as their size needs.
     async fn fetch(&self, fetch: pb::Fetch) -> Result<(), Status> {
         let call = fetch.call;
         let parse = || {
@@ -362,6 +367,7 @@ impl Session<'_> {
         }
     }
 
+    /// Stores the outcomes of events that a core has processed, and answers the call.
     async fn commit(&self, commit: pb::Commit) -> Result<(), Status> {
         let call = commit.call;
         let ends = commit.ends.into_iter().map(codec::ended);
@@ -374,6 +380,7 @@ impl Session<'_> {
         self.answer(call, result.map(|()| committed)).await
     }
 
+    /// Answers a core's request for the text of the decision spec with a given digest.
     async fn spec(&self, request: pb::GetSpec) -> Result<(), Status> {
         let call = request.call;
         let digest = codec::digest(&request.digest).map_err(|error| self.malformed(error))?;
@@ -389,6 +396,7 @@ impl Session<'_> {
         self.answer(call, answer).await
     }
 
+    /// Answers a core's question when the oldest unfinished event of an Ingestor was accepted.
     async fn oldest(&self, request: pb::GetOldest) -> Result<(), Status> {
         let call = request.call;
         let ingestor = codec::ingestor(request.ingestor);

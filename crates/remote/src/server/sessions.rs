@@ -33,8 +33,8 @@ pub(super) struct SessionSlot<'a> {
 }
 
 impl Sessions {
-    /// Admits one more subscription of a core's Pod, and returns whether the Pod's oldest one had to end for it.
-    /// `None`: there is no room, because other Pods have too many subscriptions.
+    /// Admits one more subscription of a core's Pod. Returns its slot, and whether the Pod's oldest subscription was
+    /// evicted for it. `None`: the limit for all Pods together is reached.
     pub(super) fn admit(&self, pod: &str) -> Option<(SessionSlot<'_>, bool)> {
         let mut table = self.0.lock();
         let pod_count = table.by_pod.get(pod).map_or(0, VecDeque::len);

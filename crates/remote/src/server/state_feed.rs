@@ -61,6 +61,7 @@ impl StateFeed {
                 return Err(tonic::Status::unavailable("the log is another one now"));
             }
             let mut messages = self.unsent_messages(now, &mut watcher);
+            // The first update is sent even if it is empty, and has the name of the gateway's Pod.
             if std::mem::take(&mut is_first) {
                 if messages.is_empty() {
                     messages.push(pb::Standing::default());
@@ -88,7 +89,7 @@ impl StateFeed {
         let mut latest = self.latest.lock();
         if latest.fresh_until.is_none_or(|fresh| fresh <= now) {
             latest.refresh(&*self.source);
-            // Watchers whose ticks come a little later get the same answer.
+            // Other watchers reuse this snapshot for half an interval.
             latest.fresh_until = Some(now + UPDATE_INTERVAL / 2);
         }
         let Latest { tallies, facts, .. } = &mut *latest;
@@ -106,6 +107,7 @@ impl StateFeed {
 }
 
 impl Latest {
+    /// Reads the event counts and states that changed since the last call. `heard` is the next cursor.
     fn refresh(&mut self, source: &dyn Source) {
         let news = source.news(self.cursor);
         self.cursor = news.heard;

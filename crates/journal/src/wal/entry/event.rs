@@ -158,6 +158,7 @@ pub(in crate::wal) fn read_event(payload: &[u8]) -> Option<Event> {
     } else {
         Some(fields.text()?.into())
     };
+    // A header takes at least 8 bytes: the lengths of its name and its value.
     let count = fields.list_len(8)?;
     let mut headers = Vec::with_capacity(count);
     for _ in 0..count {

@@ -54,6 +54,7 @@ impl<'a> Fields<'a> {
         self.array().map(|bytes| Millis(i64::from_le_bytes(bytes)))
     }
 
+    /// Reads a byte string that is prefixed with its length.
     pub(super) fn bytes(&mut self) -> Option<&'a [u8]> {
         let len = usize::try_from(self.u32()?).ok()?;
         self.take(len)
@@ -63,8 +64,8 @@ impl<'a> Fields<'a> {
         std::str::from_utf8(self.bytes()?).ok()
     }
 
-    /// Reads the length of a list whose elements take at least `size` bytes each. Returns `None` if the rest of the
-    /// data is too short for so many elements.
+    /// Reads the length of a list. Returns `None` if the remaining data is too short for so many elements of at least
+    /// `element_bytes` bytes.
     pub(super) fn list_len(&mut self, element_bytes: usize) -> Option<usize> {
         let count = usize::try_from(self.u32()?).ok()?;
         (count <= self.0.len() / element_bytes).then_some(count)

@@ -23,6 +23,7 @@ pub(in crate::wal) struct CompactKey<'a> {
 /// Maximum size in bytes of a stored idempotency key without its two texts: the Ingestor's UID and the event's id.
 pub(in crate::wal) const COMPACT_KEY_FIXED: usize = 4 + 16 + 32 + 32 + 8 + 8 + 18;
 
+/// Encodes an idempotency key whose event is no longer stored, with the event's outcome if there is one.
 pub(in crate::wal) fn put_key(out: &mut Vec<u8>, key: &CompactKey<'_>) {
     put_bytes(out, key.ingestor.as_bytes());
     out.extend_from_slice(&key.hash.0);
@@ -39,6 +40,7 @@ pub(in crate::wal) fn put_key(out: &mut Vec<u8>, key: &CompactKey<'_>) {
     out.extend_from_slice(key.event_id.as_bytes());
 }
 
+/// Decodes an idempotency key whose event is no longer stored, with the event's outcome if there is one.
 pub(in crate::wal) fn read_key(payload: &[u8]) -> Option<CompactKey<'_>> {
     let mut fields = Fields(payload);
     let ingestor = fields.text()?;

@@ -49,11 +49,13 @@ pub(in crate::wal) fn put_letter(out: &mut Vec<u8>, entry: &LetterEntry<'_>) {
     out.extend_from_slice(entry.event);
 }
 
+/// Decodes an entry with a failed event and its dead letters. The epoch `u64::MAX` stands for none.
 pub(in crate::wal) fn read_letter(payload: &[u8]) -> Option<LetterEntry<'_>> {
     let mut fields = Fields(payload);
     let epoch = Some(Epoch(fields.u64()?)).filter(|epoch| epoch.0 != u64::MAX);
     let (end, items) = read_end(&mut fields)?;
     let failed_at = fields.millis()?;
+    // A dead letter takes at least 13 bytes: an index, a flag and two lengths.
     let count = fields.list_len(13)?;
     let mut letters = Vec::with_capacity(count);
     for _ in 0..count {
@@ -80,7 +82,7 @@ pub(in crate::wal) fn read_letter(payload: &[u8]) -> Option<LetterEntry<'_>> {
     })
 }
 
-/// Reads the head of an encoded event and the size of its body.
+/// Decodes an event's leading fields and the size of its body. The fields in between are skipped.
 pub(in crate::wal) fn read_event_outline(payload: &[u8]) -> Option<(EventHead<'_>, usize)> {
     let mut fields = Fields(payload);
     let (head, flags) = parse_event_head(&mut fields)?;

@@ -39,8 +39,8 @@ impl Index {
         }
     }
 
-    /// Gives the core `holder` those of the buckets that it may take over, and returns the others. The result
-    /// depends only on earlier entries of the journal, so that it is the same when the journal is read again.
+    /// Stores the core `holder` as the owner of these buckets, and returns the refused claims. The result depends only
+    /// on earlier entries of the journal, so that it is the same when the journal is read again.
     pub(in crate::wal) fn claim(
         &mut self,
         holder: &Holder,
@@ -58,8 +58,7 @@ impl Index {
         refused
     }
 
-    /// Checks whether a core may still store outcomes for this Ingestor's events: no other core has taken over the
-    /// Ingestor's bucket since the core got it under `epoch`.
+    /// Checks that the Ingestor's bucket still has the `epoch` under which a core commits outcomes of events.
     pub(in crate::wal) fn check_commit(&self, number: u32, epoch: Epoch) -> Result<(), Fenced> {
         let Some(bucket) = self.ingestor(number).map(|ingestor| ingestor.bucket) else {
             return Ok(());

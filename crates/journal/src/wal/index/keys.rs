@@ -24,13 +24,13 @@ use base::{KeyHash, Millis};
 /// Index of no slot, at the ends of a list.
 const NONE: u32 = u32::MAX;
 
-/// `KeySlot::end_code` of an event that has no outcome yet.
+/// `KeySlot::outcome_code` of an event that has no outcome yet.
 const NO_END: u8 = 255;
 
-/// Hashes an event's position in the journal, for a hash table. This hash needs no secret, because senders can't
-/// choose positions. The hash of idempotency keys needs one, because senders choose these.
+/// Hashes an event's position in the journal, for a hash table. The hash needs no random seed against hash flooding,
+/// because senders can't choose positions.
 const fn position_hash(position: u64) -> u64 {
-    // 2^64 divided by the golden ratio, which keeps neighbours far from each other.
+    // Fibonacci hashing: the factor is 2^64 divided by the golden ratio, which spreads consecutive positions.
     let product = position.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     product ^ (product >> 32)
 }
@@ -170,7 +170,7 @@ impl Keys {
     /// Remembers an idempotency key. Returns the expired key of the same hash that it replaced, if there was one.
     pub(in crate::wal) fn insert(&mut self, key: &NewKey) -> Option<KeySlot> {
         let existing = self.find(key.ingestor, &key.hash);
-        // While a log is read, an older key may be met after the one that replaced it.
+        // During recovery, the copy of an older key may be read after the newer key that replaced it.
         let existing_slot = existing.and_then(|index| self.slots.get(index));
         if existing_slot.is_some_and(|slot| slot.position >= key.position) {
             return None;
@@ -207,6 +207,7 @@ impl Keys {
         replaced
     }
 
+    /// Stores an idempotency key in a free or new element of `slots`, and returns its index.
     fn store_slot(&mut self, slot: KeySlot) -> u32 {
         if let Some(index) = self.free_slots.pop() {
             if let Some(free_slot) = self.slots.get_mut(index) {
@@ -295,9 +296,8 @@ impl Keys {
         }
     }
 
-    /// Removes and returns an idempotency key if there are too many. If `ingestor` has more keys than one Ingestor
-    /// may have, it loses its oldest one. If all Ingestors together have too many, the tenant with the most keys
-    /// must give one up: the oldest key of its Ingestor with the most.
+    /// Removes and returns an idempotency key if a limit is exceeded. If `ingestor` is over its own limit, it loses its
+    /// oldest key. If the total is over the limit, the largest Ingestor of the tenant with the most keys does.
     pub(in crate::wal) fn pop_excess(
         &mut self,
         ingestor: u32,
@@ -316,9 +316,8 @@ impl Keys {
         Some(evicted)
     }
 
-    /// Returns the Ingestor with the most idempotency keys, in the tenant with the most keys. Finding it takes a
-    /// look at every Ingestor. So the same one is returned again until about a thousandth of the allowed number of
-    /// keys has been dropped.
+    /// Returns the Ingestor with the most idempotency keys, in the tenant with the most keys. The search visits every
+    /// Ingestor, so its result is reused for the next `max_total / 1024` evictions.
     fn ingestor_to_evict(&mut self, tenants: &Tenants) -> Option<u32> {
         if let Some((victim, keys_left)) = &mut self.evicting
             && *keys_left > 0
@@ -344,7 +343,7 @@ impl Keys {
         Some(victim)
     }
 
-    /// Removes and returns the oldest idempotency key of `ingestor` if the time for which it is remembered is over.
+    /// Removes and returns the oldest idempotency key of `ingestor` if it has expired.
     pub(in crate::wal) fn pop_expired(&mut self, ingestor: u32, now: Millis) -> Option<KeySlot> {
         let head = self.lists.get(&ingestor)?.head;
         if self.slots.get(head)?.expires_at > now {

@@ -9,8 +9,8 @@ use base::{LetterId, Millis};
 const WHOLE_EVENT: u32 = u32::MAX;
 
 impl Index {
-    /// Adds an event's dead letters, one for each part that could not be processed. If they are known already,
-    /// because the journal has written them again to free disk space, records their new location.
+    /// Adds the dead letters of the event at `position`. Replaces those that are known already, which happens when the
+    /// entry is a copy that trimming made.
     pub(in crate::wal) fn add_letters(&mut self, position: u64, letters: Letters) {
         let number = letters.ingestor;
         let location = letters.location;
@@ -56,6 +56,7 @@ impl Index {
         }
     }
 
+    /// Marks a dead letter as replayed, or all of its event for the index `WHOLE_EVENT`. Ignores ids of other journals.
     pub(in crate::wal) fn mark_replayed(&mut self, id: LetterId) {
         if id.record.log != self.log {
             return;
@@ -67,6 +68,7 @@ impl Index {
         }
     }
 
+    /// Returns whether a dead letter was replayed, or all of its event for the index `WHOLE_EVENT`.
     pub(in crate::wal) fn is_replayed(&self, id: LetterId) -> bool {
         let Some(letters) = self.letters.get(&id.record.position.0) else {
             return false;
@@ -78,11 +80,11 @@ impl Index {
         items.any(|(index, replayed)| *index == id.index && *replayed)
     }
 
-    /// Returns the dead letters of an event that nobody has replayed yet. A replay processes the event again, as a
-    /// new event. If the new event could not be processed either, its dead letters are returned in place of the
-    /// replayed ones, as [`Letters::unsettled`](crate::port::Letters::unsettled) promises.
+    /// Returns the dead letters of an event that were not replayed yet. A replay creates a new event, which may fail
+    /// too. The dead letters of such replays are included, as [`Letters::unsettled`](crate::port::Letters::unsettled)
+    /// promises.
     pub(in crate::wal) fn unsettled(&self, position: u64) -> Vec<LetterId> {
-        // A replay comes later in the log than what it replays.
+        // One pass finds all replays of replays, because a replay has a higher position than its original.
         let mut positions = BTreeSet::from([position]);
         let mut unsettled = Vec::new();
         for (position, letters) in self.letters.range(position..) {

@@ -5,7 +5,7 @@ use crate::wal::format::EntryLocation;
 use base::SpecDigest;
 
 impl Index {
-    /// Records that an unfinished event of the Ingestor `number` was copied, unless it has left `from` meanwhile.
+    /// Updates an unfinished event's location after trimming has copied it. Does nothing unless it is still at `from`.
     pub(in crate::wal) fn move_record(
         &mut self,
         number: u32,
@@ -19,7 +19,7 @@ impl Index {
         }
     }
 
-    /// Records that an idempotency key was copied, unless it has left `from` meanwhile.
+    /// Updates an idempotency key's location after trimming has copied it. Does nothing unless it is still at `from`.
     pub(in crate::wal) fn move_key(
         &mut self,
         position: u64,
@@ -34,7 +34,7 @@ impl Index {
         }
     }
 
-    /// Records that an event's dead letters were copied, unless they have left `from` meanwhile.
+    /// Updates the location of an event's dead letters after trimming has copied them, if they are still at `from`.
     pub(in crate::wal) fn move_letter(
         &mut self,
         position: u64,
@@ -52,7 +52,7 @@ impl Index {
         self.add_live(to.segment, to.len);
     }
 
-    /// Records that a decision spec was copied, unless it has left `from` meanwhile.
+    /// Updates a decision spec's location after trimming has copied it. Does nothing unless it is still at `from`.
     pub(in crate::wal) fn move_spec(
         &mut self,
         digest: &SpecDigest,
@@ -68,8 +68,8 @@ impl Index {
         }
     }
 
-    /// Drops the entries that the index still has for a segment that is about to be removed, and returns their
-    /// number. These entries are lost: the journal has read the whole file, and could not read them.
+    /// Drops the entries that the index still has in a fully trimmed segment, and returns their number. Trimming has
+    /// copied every readable entry, so the remaining ones are damaged.
     pub(in crate::wal) fn lose_segment(&mut self, segment: SegmentId) -> usize {
         let mut lost = 0;
         let mut records = Vec::new();

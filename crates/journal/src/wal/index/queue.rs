@@ -45,7 +45,7 @@ impl Queue {
         self.len() == 0
     }
 
-    /// Appends an event. One that is older than the last waits aside until [`Queue::sort_after_recovery`].
+    /// Appends an event. An event that is out of order is kept in `out_of_order` until [`Queue::sort_after_recovery`].
     pub(in crate::wal) fn push(&mut self, slot: Slot) {
         let last = self.slots.back();
         if last.is_some_and(|last| last.position >= slot.position) {
@@ -64,7 +64,7 @@ impl Queue {
     /// Returns the index in `slots` of the unfinished event at `position`.
     fn index_of(&self, position: u64) -> Option<usize> {
         let first = self.slots.front()?;
-        // A new event is looked for before it is added.
+        // Fast path for new events, each of which is looked up before it is added.
         if self.slots.back()?.position < position {
             return None;
         }
@@ -102,13 +102,14 @@ impl Queue {
         };
         let slot = self.slots.get_mut(index)?;
         let ended = *slot;
+        // A length of 0 marks the slot as finished.
         slot.location.len = 0;
         self.unfinished -= 1;
         self.oldest = self.oldest.filter(|oldest| *oldest < ended.accepted_at);
         while self.slots.front().is_some_and(Slot::is_finished) {
             self.slots.pop_front();
         }
-        // Drop ended records that pile up behind one that stays open.
+        // Remove finished slots that have piled up behind an unfinished one.
         if self.slots.len() > 64 && self.slots.len() / 2 > self.unfinished {
             self.slots.retain(|slot| !slot.is_finished());
         }
@@ -118,7 +119,7 @@ impl Queue {
         Some(ended)
     }
 
-    /// Returns the events behind the position `after`, oldest first.
+    /// Returns the unfinished events with a position above `after`, in the order of their positions.
     pub(in crate::wal) fn iter_after(&self, after: Option<u64>) -> impl Iterator<Item = &Slot> {
         let from = after.map_or(0, |after| {
             self.slots.partition_point(|slot| slot.position <= after)

@@ -5,8 +5,8 @@ use crate::{Tally, wal::entry::IngestorSnapshot};
 use base::Millis;
 
 impl Index {
-    /// Takes over an Ingestor's counters from the snapshot at the beginning of a segment. They replace the counters
-    /// that were computed from older segments, which are incomplete if some of those were removed.
+    /// Restores an Ingestor's counters from the snapshot at the beginning of a segment. They replace the counters that
+    /// were computed from older segments, which are incomplete if some of those were removed.
     pub(in crate::wal) fn restore_snapshot(
         &mut self,
         snapshot: &IngestorSnapshot<'_>,
@@ -16,7 +16,8 @@ impl Index {
         if let Some(digest) = snapshot.in_force
             && self.spec_number(&digest).is_none()
         {
-            // The text may come further on in the log.
+            // Add a placeholder for the spec, whose text may come later in the journal. No event uses it yet, so the
+            // count that `reference_spec` has raised is reset.
             self.reference_spec(digest);
             if let Some(spec) = self
                 .spec_number(&digest)

@@ -7,7 +7,7 @@ use crate::wal::format::EntryLocation;
 use base::{Millis, SpecDigest};
 
 impl Spec {
-    /// Returns whether the text is known. It may come later in a log that is being read, or be lost.
+    /// Returns false for a placeholder: a spec whose entry was lost, or hasn't been read yet during recovery.
     pub(in crate::wal) fn has_text(&self) -> bool {
         self.location.len > 0
     }
@@ -30,7 +30,7 @@ impl Index {
         self.spec_numbers.get(digest).copied()
     }
 
-    /// Counts one more unfinished event that needs a decision spec, and returns the spec's number.
+    /// Counts one more unfinished event that needs a decision spec, and returns the spec's id.
     pub(super) fn reference_spec(&mut self, digest: SpecDigest) -> u32 {
         let number = self.spec_number_or_insert(digest);
         if let Some(spec) = self.spec_mut(number) {
@@ -39,7 +39,7 @@ impl Index {
         number
     }
 
-    /// Returns the number of a decision spec. Adds the spec, without its text, if it is unknown.
+    /// Returns the id of a decision spec: its index in `specs`. Adds a placeholder without text if the spec is unknown.
     fn spec_number_or_insert(&mut self, digest: SpecDigest) -> u32 {
         if let Some(number) = self.spec_number(&digest) {
             return number;
@@ -111,7 +111,7 @@ impl Index {
         }
     }
 
-    /// Marks an Ingestor as deleted, so that its decision spec and its idempotency keys can be dropped.
+    /// Marks an Ingestor as deleted, releases its decision spec, and drops its idempotency keys.
     pub(in crate::wal) fn forget(&mut self, number: u32, now: Millis) {
         self.set_in_force(number, None, now);
         if let Some(ingestor) = self.ingestor_mut(number) {

@@ -5,12 +5,12 @@ use std::array;
 
 use hashbrown::HashTable;
 
-/// Number of parts of a hash table. Each part grows at another time, so that an insertion never rehashes the whole
-/// table. In a full index of a million idempotency keys a part holds some 3,900, and rehashing it takes about a
+/// Number of shards of a hash table. Each one grows at another time, so that an insertion never rehashes the whole
+/// table. In a full index of a million idempotency keys a shard holds some 3,900, and rehashing it takes about a
 /// millisecond at most.
 const PARTS: usize = 256;
 
-/// A hash table of indexes into a list, in [`PARTS`] parts. The caller computes the hashes, as for [`HashTable`].
+/// A hash table of indexes into a list, in [`PARTS`] shards. The caller computes the hashes, as for [`HashTable`].
 #[derive(Debug)]
 pub(super) struct Table {
     parts: Box<[HashTable<u32>; PARTS]>,
@@ -29,8 +29,8 @@ impl Table {
         self.len
     }
 
-    /// Returns the part of the hash table to which a hash belongs. The part is chosen by bits in the middle of the
-    /// hash, because within a part the lowest bits and the highest seven are used.
+    /// Returns the shard of the hash table to which a hash belongs. The shard is chosen by bits in the middle of the
+    /// hash, because within a shard the lowest bits and the highest seven are used.
     fn part_index(hash: u64) -> usize {
         usize::try_from(hash >> 40).unwrap_or_default() % PARTS
     }

@@ -16,8 +16,8 @@ impl Ingestor {
         }
     }
 
-    /// Returns whether the journal needs to keep nothing of the Ingestor any more. It then has no unfinished
-    /// events, and either never had any events and settings, or was deleted and has no dead letters.
+    /// Returns whether the journal can forget the Ingestor. Its queue must be empty. It must also be either unused (no
+    /// decision spec, no counts), or deleted and without dead letters.
     pub(in crate::wal) fn is_gone(&self) -> bool {
         let is_unused = self.in_force.is_none() && self.tally == Tally::default();
         self.queue.is_empty() && (is_unused || (self.is_deleted && self.letter_entries == 0))
@@ -50,6 +50,7 @@ impl Index {
     }
 }
 
+/// Adds one event's outcome, and the outcomes of the items into which it was split, to an Ingestor's counts.
 pub(super) fn count_end(tally: &mut Tally, end: End, items: &Items) {
     match end {
         End::Filtered => tally.filtered += 1,
@@ -63,9 +64,8 @@ pub(super) fn count_end(tally: &mut Tally, end: End, items: &Items) {
     tally.items.dead_lettered += u64::from(items.dead_lettered);
 }
 
-/// Corrects the event counts of an Ingestor after the disk lost entries, so that each accepted event counts as
-/// processed, as `damaged` or in the `backlog`. Lost events count as `damaged`, and their number is returned.
-/// Events of which only the outcome was lost are in the `backlog` again, until a core has processed them again.
+/// Restores the invariant `accepted = outcomes + damaged + backlog` after the disk lost entries. Returns the number of
+/// missing events, which count as `damaged`.
 pub(super) fn reconcile_after_loss(tally: &mut Tally, backlog: u64) -> u64 {
     let accepted = tally.requests + tally.replays;
     let ends = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
@@ -74,6 +74,7 @@ pub(super) fn reconcile_after_loss(tally: &mut Tally, backlog: u64) -> u64 {
         tally.damaged += accepted - accounted;
         return accepted - accounted;
     }
+    // An event whose outcome was lost is in the backlog again and so counted twice: lower the outcome counters.
     let mut surplus = accounted - accepted;
     for counter in [
         &mut tally.observed,

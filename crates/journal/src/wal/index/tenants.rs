@@ -24,7 +24,7 @@ struct Identity {
 }
 
 impl Tenants {
-    /// Adds an Ingestor to the tenant that the text of its decision spec names, if that names one.
+    /// Adds an Ingestor to its tenant: the namespace in the JSON of its decision spec. Ignores a spec without one.
     pub(super) fn join(&mut self, ingestor: u32, spec_text: &str) {
         if self.by_ingestor.contains_key(&ingestor) {
             return;

@@ -57,7 +57,7 @@ pub(super) fn apply(
         }
         Kind::Epochs => {
             let (holder, epoch, buckets) = entry::read_epochs(payload)?;
-            // A claim that is refused now was refused when it was made, too.
+            // Refusals are ignored: the same claims were refused when the entry was written.
             drop(index.claim(&holder, epoch, &buckets));
         }
         Kind::Key => {
@@ -93,7 +93,8 @@ pub(super) fn apply(
 /// is written again to free disk space, the copy has 0 there, because newer settings may apply by then.
 pub(in crate::wal) const SPEC_IN_FORCE: u64 = 1;
 
-/// Applies an entry with an event's dead letters, and the event's outcome unless the entry is only a copy.
+/// Applies an entry with an event's dead letters during recovery. Also applies the event's outcome, unless the entry is
+/// a copy that trimming made (it has no epoch).
 fn apply_letter(
     index: &mut Index,
     position: u64,
@@ -109,7 +110,7 @@ fn apply_letter(
             items: letter.items,
         };
         if index.check_commit(ingestor, epoch).is_err() {
-            // The commit was refused when it was made, too, and changed nothing.
+            // The core had lost the bucket. This commit was refused when it was written, too.
             return Some(());
         }
         index.recover_end(ingestor, &ended);

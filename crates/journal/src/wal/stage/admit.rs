@@ -53,8 +53,8 @@ pub(in crate::wal) enum Admission {
 }
 
 impl Prepared {
-    /// Encodes an event with `headers` instead of its own, so that a request's headers needn't be copied into the
-    /// event first.
+    /// Encodes an event with `headers` instead of its own, so that a request's headers needn't be copied into the event
+    /// first. With `force`, the replay of an already replayed dead letter is allowed.
     pub(in crate::wal) fn new<'a>(
         event: &Event,
         headers: impl Headers<'a>,
@@ -94,7 +94,7 @@ impl Drop for Prepared {
     fn drop(&mut self) {
         let buffer = std::mem::take(&mut self.payload);
         if buffer.capacity() <= MAX_SPARE_BUFFER {
-            // While the thread ends, it has no buffer any more.
+            // `try_with` fails only while the thread exits. The buffer is then freed instead of reused.
             let _ended = BUFFER.try_with(|spare| spare.set(buffer));
         }
     }
@@ -166,17 +166,16 @@ impl Engine {
         })
     }
 
-    /// Returns how many bytes of events the journal still takes. An old segment takes up room until it is removed.
+    /// Returns how many more bytes of events fit into the journal, under its limits for live data and for disk usage.
     pub(in crate::wal) fn room_bytes(&self, state: &State) -> u64 {
         let live = self.options.live_limit().saturating_sub(state.live_bytes());
         let disk = self.options.total_bytes.saturating_sub(state.disk_bytes());
         live.min(disk).saturating_sub(state.pending_total_bytes)
     }
 
-    /// Returns whether the room that is left in the journal is reserved for other tenants. The last eighth of the
-    /// journal takes no events of a tenant that has more than its part: all of the journal divided by the number of
-    /// tenants. So a single tenant can use all of it, and none can fill it up for the others, however many
-    /// Ingestors it has.
+    /// Returns whether the journal's remaining space is reserved for other tenants. The last eighth takes no events of
+    /// a tenant that uses more than its fair share: the journal's size divided by the number of tenants. So no tenant
+    /// can fill the journal for the others, however many Ingestors it has.
     pub(in crate::wal) fn is_reserved_for_others(
         &self,
         state: &State,
@@ -238,7 +237,7 @@ impl Engine {
         Admission::Staged(commit, self.record_id(position))
     }
 
-    /// Adds an entry that is not an event to the next group commit.
+    /// Adds a control entry (any kind but an event) to the next group commit, and returns a handle to await the commit.
     pub(in crate::wal) fn stage(
         &self,
         state: &mut State,

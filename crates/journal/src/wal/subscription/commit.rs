@@ -27,7 +27,7 @@ enum Staging {
 }
 
 impl WalSubscription {
-    /// Stores outcomes of events durably: each one with dead letters as an entry of its own, then all others as one.
+    /// Stores outcomes of events durably. Each outcome with dead letters gets its own entry, and the others share one.
     pub(super) async fn commit_ends(
         &self,
         ingestor: IngestorUid,
@@ -42,8 +42,8 @@ impl WalSubscription {
             .await
     }
 
-    /// Lets `stage` add outcomes to the next group commit, and waits until they are durable. Tries again if they
-    /// are fenced only because this core itself has claimed the Ingestor's bucket again, under a higher epoch.
+    /// Calls `stage` to add outcomes to the next group commit, and waits until they are durable. Retries a fenced
+    /// commit if this core still holds the bucket: it has then claimed the bucket again under a higher epoch.
     async fn commit_with(
         &self,
         ingestor: &IngestorUid,
@@ -58,7 +58,7 @@ impl WalSubscription {
                         if self.epoch(Bucket::of(ingestor)).is_some() => {}
                     result => return result,
                 },
-                // Whether that commit failed or not, the next try sees what became of the ends.
+                // The commit's result is ignored: the next attempt checks again which events have an outcome.
                 Staging::RetryAfter(commit) => drop(commit.wait().await),
             }
         }

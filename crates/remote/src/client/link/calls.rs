@@ -21,8 +21,8 @@ use base::{IngestorUid, Millis, Position, SpecDigest};
 use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, SubscriptionError};
 
 impl Inner {
-    /// Sends the request that `make_request` makes for a call's number, and waits for the answer. `fetch` collects an
-    /// answer with events, which comes in several messages.
+    /// Sends a request to the gateway, and waits for the answer. `make_request` builds the request from its call id.
+    /// `fetch` is given only for fetches, and collects their events from several messages.
     pub(super) async fn call(
         &self,
         fetch: Option<PartialFetch>,
@@ -49,9 +49,8 @@ impl Inner {
             Ok(Ok(answer)) => answer.map_err(|error| self.retry_if_own_epoch(error)),
             Ok(Err(_gone)) => Err(stopped_error()),
             Err(_elapsed) => {
-                // If this was a claim, the gateway may still carry it out, and the answer would
-                // then look like one to a claim that was given up. On a new connection everything
-                // is claimed anew.
+                // Force a reconnect, which claims all buckets anew. Otherwise the gateway might still grant a timed-out
+                // claim, and the late answer would look like one to an abandoned claim.
                 self.timed_out.notify_one();
                 let why = format!("no answer within {} s", CALL_TIMEOUT.as_secs());
                 Err(SubscriptionError::Unreachable(why))
@@ -59,9 +58,8 @@ impl Inner {
         }
     }
 
-    /// Turns a refusal into a temporary error, so that the caller tries again, if the gateway names this same core
-    /// as the owner of the bucket. The request was then refused only because its epoch, the number of the bucket's
-    /// assignment, was old. The core is about to get the new one.
+    /// Turns a `Fenced` error into a retryable one if it names this same core as the bucket's owner. The request then
+    /// only had an outdated epoch, and the core is about to learn the new one.
     pub(super) fn retry_if_own_epoch(&self, error: SubscriptionError) -> SubscriptionError {
         match error {
             SubscriptionError::Fenced(fenced)
@@ -174,7 +172,7 @@ impl Inner {
         if received.is_some_and(|received| received != digest) {
             return Err(wrong_answer());
         }
-        Ok(text.map(codec::shared))
+        Ok(text.map(Arc::from))
     }
 
     /// Asks the gateway when the oldest unfinished event of an Ingestor was accepted.
@@ -199,7 +197,7 @@ impl Inner {
         loop {
             let notified = self.news.notified();
             tokio::pin!(notified);
-            // Register before the look below, so that no news slips in between unnoticed.
+            // Register before checking the state, so that no notification is missed.
             notified.as_mut().enable();
             if let Some(news) = self.state.lock().take_news() {
                 return news;

@@ -36,8 +36,8 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Processes the gateway's answer to a core's request for buckets. If the core no longer wants one of them, it
-    /// tells the gateway to release it. Answers must be processed in the order in which the gateway sends them.
+    /// Applies the gateway's answer to a claim of buckets. Granted buckets that the core no longer wants are released
+    /// again. Answers must be processed in the order in which the gateway sends them.
     pub(super) fn handle_claimed(
         &mut self,
         claimed: pb::Claimed,
@@ -46,6 +46,7 @@ impl State {
         let held = codec::claims(claimed.held)?;
         let refused = claimed.refused.into_iter().map(codec::fenced);
         let refused: Vec<Fenced> = refused.collect::<Result<_, _>>()?;
+        // `reclaim` is the call that claims the held buckets again after a reconnect.
         let reclaim = self.reclaim.take_if(|(call, _)| *call == claimed.call);
         let is_new_claim = reclaim.is_none() && self.pending.is_pending(claimed.call);
         let mut unwanted = Vec::new();
@@ -57,7 +58,7 @@ impl State {
             let epoch = claim.epoch.unwrap_or_default();
             let held_epoch = self.buckets.entry(claim.bucket).or_insert(epoch);
             *held_epoch = (*held_epoch).max(epoch);
-            // If the bucket was lost before, that news is outdated now.
+            // An unreported loss of this bucket is outdated now.
             self.lost_buckets
                 .retain(|fenced| fenced.bucket != claim.bucket);
             self.owned_by_others.remove(&claim.bucket);
@@ -69,7 +70,7 @@ impl State {
         }
         if let Some((_, outbox)) = reclaim {
             self.outbox = Some(outbox);
-            // This is how the subscription learns what it lost while there was no connection.
+            // The refused buckets were lost while there was no connection.
             for fenced in &refused {
                 self.handle_lost(fenced.clone(), holder);
             }
@@ -90,6 +91,7 @@ impl State {
             && let Some(outbox) = &self.outbox
             && self.buckets.contains_key(&fenced.bucket)
         {
+            // Only a fresh call id is needed, because no caller waits for the answer.
             let (reply, _receiver) = oneshot::channel();
             let call = self.pending.register(reply, None);
             self.pending.forget(call);
@@ -115,8 +117,8 @@ impl State {
         }
     }
 
-    /// Returns the next news for the core. If it has lost a bucket, that is an error that names the new owner, and
-    /// otherwise the Ingestors with new events. `None`: there is no news.
+    /// Returns the next result for `ready`: a lost bucket as an error, or else the Ingestors with new events in the
+    /// core's buckets. `None`: there is nothing to report.
     pub(super) fn take_news(&mut self) -> Option<Result<Vec<IngestorUid>, SubscriptionError>> {
         if let Some(fenced) = self.lost_buckets.pop_front() {
             return Some(Err(fenced.into()));

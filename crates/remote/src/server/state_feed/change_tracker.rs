@@ -30,8 +30,8 @@ pub(super) struct WatcherPosition {
 }
 
 impl<T: PartialEq> ChangeTracker<T> {
-    /// Updates the tracked event counts or states of Ingestors by those in `changed`. If `changed` doesn't say
-    /// which are new, the function `read_all` is called, which returns those of all Ingestors.
+    /// Applies changes to the tracked values. A value of `None` removes its Ingestor. `Since::All` means that the
+    /// changes are unknown, so all values are read with `read_all` and compared.
     pub(super) fn update(
         &mut self,
         changed: Since<(IngestorUid, Option<T>)>,
@@ -70,8 +70,8 @@ impl<T: PartialEq> ChangeTracker<T> {
         }
     }
 
-    /// Returns what a watching core has not been sent yet: event counts or states of Ingestors that are new or have
-    /// changed, and Ingestors that are gone.
+    /// Returns what a watching core has not been sent yet, and advances its `position`. The first list has the new or
+    /// changed values, and the second the Ingestors that are gone.
     pub(super) fn unsent(
         &mut self,
         position: &mut WatcherPosition,
