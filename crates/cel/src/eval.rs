@@ -130,6 +130,7 @@ impl Evaluator<'_> {
 
 // === fields and elements ===
 
+/// Returns the field of a CEL map. `None`: the field is missing, or the value is no map.
 fn field_of<'a>(value: &'a Value, field: &str) -> Option<&'a Value> {
     match value {
         Value::Map(map) => map.field(field),
@@ -137,6 +138,7 @@ fn field_of<'a>(value: &'a Value, field: &str) -> Option<&'a Value> {
     }
 }
 
+/// Looks up `value[key]` in a CEL map or list. `None`: there is no such element.
 fn element(value: &Value, key: &Value) -> Option<Value> {
     match value {
         Value::Map(map) => map.get(&Key::of(key)?).cloned(),
@@ -159,6 +161,7 @@ fn optional_field(operand: &Value, get: impl Fn(&Value) -> Option<Value>) -> Val
     optional(found)
 }
 
+/// Wraps the result of a lookup in a CEL optional value. A `null` counts as absent.
 fn optional(found: Option<Value>) -> Value {
     let present = found.filter(|value| !matches!(value, Value::Null));
     Value::Optional(present.map(Arc::new))
@@ -199,6 +202,7 @@ impl Evaluator<'_> {
         }
     }
 
+    /// Evaluates the CEL macro `has(operand.field)`.
     fn has(&mut self, operand: &Node, field: &str) -> Outcome {
         match self.eval(operand)? {
             Value::Map(map) => Ok(Value::Bool(map.field(field).is_some())),
@@ -243,7 +247,7 @@ impl Evaluator<'_> {
             let key = self.eval(&entry.key)?;
             let key = map_key(&key)?;
             if pairs.iter().any(|(earlier, _)| *earlier == key) {
-                // The key itself may come from a value that the author of the expression may not see.
+                // The message shows the key's expression, since its value may be data that the author may not see.
                 return Fault::new(format!("a map has the key {} twice", entry.key));
             }
             let value = self.eval(&entry.value)?;
@@ -257,7 +261,7 @@ impl Evaluator<'_> {
 }
 
 fn map_key(value: &Value) -> Result<Key, Fault> {
-    // A double finds the entry of an equal integer, but can't be a key itself.
+    // A whole double can look up an integer key, but CEL doesn't allow it as the key of a new entry.
     let key = Key::of(value).filter(|_| !matches!(value, Value::Double(_)));
     match key {
         Some(key) => Ok(key),

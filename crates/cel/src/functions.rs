@@ -46,6 +46,7 @@ struct Entry {
     run: Run,
 }
 
+/// Creates the table entry of a function that is called without a receiver and takes `min` to `max` arguments.
 const fn global(name: &'static str, min: usize, max: usize, run: Run) -> Entry {
     Entry {
         name,
@@ -194,6 +195,7 @@ fn unknown_function_message(style: Style, name: &str) -> String {
     }
 }
 
+/// Builds the call of `matches`, `find` or `findAll`, and compiles its pattern, which must be a string literal.
 fn regex(
     operation: RegexOperation,
     name: &str,

@@ -25,7 +25,7 @@ struct Limits {
 }
 
 impl Limits {
-    /// Counts one more level of nesting in the JSON document. The caller [leaves](Self::leave) the level again.
+    /// Enters an array or object, and fails if the nesting gets too deep. The caller must call [`Self::leave`] later.
     fn enter(&mut self) -> Result<(), &'static str> {
         let left = self.depth.checked_sub(1);
         self.depth = left.ok_or("more arrays and objects within each other than are read")?;
@@ -73,12 +73,13 @@ pub(super) fn decode(text: &str, budget: &mut Budget) -> Result<Value, Fault> {
         values,
     };
     let result = read(text, &mut limits, Build);
-    // Where no value was left, this spends one more than there were.
+    // If the reader ran out of values, one extra unit is charged, so that the error is `Fault::Budget`.
     let spent = values - limits.values;
     budget.charge(spent + usize::from(result.is_err() && limits.values == 0))?;
     result.or_else(|error| Fault::new(format!("json.decode(): the text is no JSON: {error}")))
 }
 
+/// Parses JSON with `serde_json`, and after a syntax error again with the reader that tolerates common mistakes.
 fn read<M: JsonSink>(text: &str, limits: &mut Limits, sink: M) -> serde_json::Result<M::Out> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let initial = *limits;
@@ -86,7 +87,7 @@ fn read<M: JsonSink>(text: &str, limits: &mut Limits, sink: M) -> serde_json::Re
         Ok(document) => return Ok(document),
         Err(error) => error,
     };
-    // A text that is too deep or too long, or that ends too early, is so for every reader.
+    // The tolerant reader would also refuse a text that is too deep, too long or truncated.
     if !error.is_syntax() {
         return Err(error);
     }
@@ -157,14 +158,19 @@ impl JsonSink for Discard {
     type List = ();
     type Map = ();
 
+    /// Does nothing, because this sink only checks the JSON text.
     fn scalar(self, _: impl FnOnce() -> Value) {}
 
+    /// Does nothing, because this sink only checks the JSON text.
     fn push(self, (): &mut (), (): ()) {}
 
+    /// Does nothing, because this sink only checks the JSON text.
     fn insert(self, (): &mut (), _: &str, (): ()) {}
 
+    /// Does nothing, because this sink only checks the JSON text.
     fn list(self, (): ()) {}
 
+    /// Does nothing, because this sink only checks the JSON text.
     fn map(self, (): ()) {}
 }
 
@@ -174,6 +180,7 @@ struct Seed<'l, M> {
 }
 
 impl<M: JsonSink> Seed<'_, M> {
+    /// Returns the seed for a nested JSON value, which shares the remaining limits with this one.
     fn next(&mut self) -> Seed<'_, M> {
         Seed {
             limits: &mut *self.limits,

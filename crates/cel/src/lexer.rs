@@ -233,8 +233,7 @@ fn leading(text: &str, wanted: impl Fn(char) -> bool) -> &str {
     text.get(..end).unwrap_or_default()
 }
 
-/// Returns the length of the fraction and exponent at the beginning of `text`, such as `.5e-3`, when the digits
-/// before them are read.
+/// Returns the length of the fraction and exponent, such as `.5e-3`, at the start of `text`, or 0 if there is none.
 fn fraction_and_exponent(text: &str) -> usize {
     let mut length = 0;
     if let Some(fraction) = text.strip_prefix('.') {
@@ -255,7 +254,7 @@ fn fraction_and_exponent(text: &str) -> usize {
     length
 }
 
-/// Returns the position of the quotes that close a string literal. `inner` begins behind the opening ones.
+/// Returns the position of the quotes that close a string literal. `inner` is the text after the opening quotes.
 fn text_end(inner: &str, delimiter: &str, raw: bool) -> Option<usize> {
     let mut chars = inner.char_indices();
     while let Some((at, c)) = chars.next() {

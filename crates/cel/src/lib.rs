@@ -259,6 +259,7 @@ impl Program {
     }
 }
 
+/// Converts the byte offset of a syntax error to a line and a column.
 fn locate(text: &str, error: lexer::SyntaxError) -> SyntaxError {
     let before = text.get(..error.offset).unwrap_or(text);
     let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);

@@ -65,6 +65,7 @@ const SCALAR_FUNCTIONS: [&str; 13] = [
     "uint",
 ];
 
+/// Returns whether this part of an expression surely gives no list. False means that it may give one.
 fn never_lists(node: &Node) -> bool {
     match &node.kind {
         Kind::Const(value) => !matches!(value, Value::List(_) | Value::Null | Value::Optional(_)),
@@ -78,7 +79,7 @@ fn never_lists(node: &Node) -> bool {
             let [_, then, otherwise] = &**parts;
             never_lists(then) && never_lists(otherwise)
         }
-        // Lists can be added to lists alone.
+        // Only `+` can give a list, and only if both operands are lists.
         Kind::Binary(operator, pair) => *operator != Operator::Add || pair.iter().any(never_lists),
         Kind::Fold(fold) => !matches!(fold.kind, FoldKind::Map | FoldKind::Filter),
         Kind::Call { function, .. } => SCALAR_FUNCTIONS.contains(&function.name()),
@@ -111,8 +112,8 @@ fn path(node: &Node) -> Option<(Variable, Vec<Arc<str>>)> {
     Some((variable, names))
 }
 
-/// Collects the accesses to variables, such as `body.a.b`, in a node and its parts. `needed`: the whole expression
-/// fails if this node fails.
+/// Collects the accesses to variables, such as `body.a.b`, in a node and its children. `is_required` is true if the
+/// whole expression fails when this node fails.
 fn visit(node: &Node, needed: bool, lookups: &mut Vec<Lookup>) {
     if let Some((variable, path)) = path(node).filter(|(_, path)| !path.is_empty()) {
         let fails = matches!(node.kind, Kind::Select { .. } | Kind::Index(_));
@@ -130,7 +131,7 @@ fn visit(node: &Node, needed: bool, lookups: &mut Vec<Lookup>) {
             visit(then, false, lookups);
             visit(otherwise, false, lookups);
         }
-        // A term that fails doesn't fail the whole: another one may decide it.
+        // No term of `&&` or `||` is required: its error is ignored if another term decides the result.
         Kind::And(terms) | Kind::Or(terms) => {
             for term in terms {
                 visit(term, false, lookups);
@@ -152,7 +153,7 @@ fn visit(node: &Node, needed: bool, lookups: &mut Vec<Lookup>) {
             for (one, other) in [(left, right), (right, left)] {
                 let at = lookups.len();
                 visit(one, needed, lookups);
-                // `visit` notes a node before its parts, so this lookup is the one that is compared.
+                // A node's lookup is pushed before those of its children, so the first new one is the operand's.
                 if let Some(lookup) = lookups.get_mut(at).filter(|_| path(one).is_some()) {
                     lookup.compared = collect_texts(*operator, other);
                 }
@@ -162,6 +163,7 @@ fn visit(node: &Node, needed: bool, lookups: &mut Vec<Lookup>) {
     }
 }
 
+/// Returns the string literals in `node` if it is an operand of `==` or `!=`, or the list of an `in`.
 fn collect_texts(operator: Operator, node: &Node) -> Vec<Arc<str>> {
     match (operator, &node.kind) {
         (Operator::Equal | Operator::NotEqual, Kind::Const(Value::String(text))) => {

@@ -33,7 +33,7 @@ pub(super) fn from_name(name: &str) -> Option<Macro> {
 }
 
 impl Parser {
-    /// Parses the arguments of a macro, behind the opening bracket.
+    /// Parses the arguments of a macro call, after its opening parenthesis.
     pub(super) fn macro_call(
         &mut self,
         receiver: Node,
@@ -46,12 +46,13 @@ impl Parser {
         }
     }
 
+    /// Parses the arguments of a macro that loops: one or two variables, an optional filter, and the body.
     fn fold(&mut self, receiver: Node, kind: FoldKind, name: &str) -> Result<Node, SyntaxError> {
         let outer_locals = self.locals.len();
         self.declare_variable(name)?;
         let always_two = name.starts_with("transform");
         let never_two = matches!(name, "map" | "filter");
-        // `all(i, v, p)`: two names in front of the last argument.
+        // The other macros take one variable or two, as in `all(index, value, predicate)`.
         let two = always_two || (!never_two && self.name_and_comma());
         if two {
             self.declare_variable(name)?;
@@ -79,6 +80,7 @@ impl Parser {
         })
     }
 
+    /// Parses the arguments of `optMap(x, body)`, or of `optFlatMap` if `flat`.
     fn opt_map(&mut self, receiver: Node, flat: bool) -> Result<Node, SyntaxError> {
         let outer_locals = self.locals.len();
         self.declare_variable("optMap")?;

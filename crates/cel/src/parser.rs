@@ -143,7 +143,7 @@ impl Parser {
 
 impl Parser {
     pub(super) fn expression(&mut self) -> Parsed {
-        // Each level of brackets comes through here once, and costs a dozen frames of the grammar.
+        // Each level of brackets calls this function once and takes a dozen stack frames, so the limit is here.
         self.nesting += 1;
         if self.nesting > MAX_NESTING {
             return self.error(format!(
@@ -178,6 +178,7 @@ impl Parser {
         self.chain("&&", Self::relation, Kind::And)
     }
 
+    /// Parses operands that are joined by `symbol` (`&&` or `||`) into one node. A single operand is returned as it is.
     fn chain(
         &mut self,
         mark: &str,
@@ -266,11 +267,12 @@ impl Parser {
         })
     }
 
+    /// Parses an operand with any number of `!`, or of `-`, before it.
     fn unary(&mut self) -> Parsed {
         let mark = if self.is_next("!") { "!" } else { "-" };
         let mut repeats = 0_usize;
         while self.is_next(mark) {
-            // The sign of a number belongs to it: −2^63 has no positive counterpart.
+            // A minus before a number is parsed with the literal, because 2^63 without its sign doesn't fit an `i64`.
             if mark == "-"
                 && matches!(
                     self.peek_at(1),
@@ -283,7 +285,7 @@ impl Parser {
             repeats += 1;
         }
         let mut node = self.member()?;
-        // Twice is not the same as not at all: the operand must have the right type.
+        // Repeated operators are reduced to one or two, never to none, because `!!x` still checks the type of `x`.
         for _ in 0..(if repeats > 2 {
             2 - repeats % 2
         } else {

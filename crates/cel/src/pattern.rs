@@ -22,6 +22,7 @@ pub(super) struct Pattern {
 }
 
 impl Pattern {
+    /// Compiles a pattern with the smallest size limit that is enough, because that limit sets the cost of matching.
     pub(super) fn compile(pattern: &str) -> Result<Self, String> {
         if pattern.len() > MAX_LENGTH {
             return Err(format!("a pattern longer than {MAX_LENGTH} bytes"));
@@ -31,9 +32,9 @@ impl Pattern {
         for size in SIZES {
             let compiled = RegexBuilder::new(&translated)
                 .size_limit(size * 1_024)
-                // The lazy automaton's cache, per thread that matches: a few hundred states.
+                // This limits the lazy DFA's cache, which each matching thread has, to a few hundred states.
                 .dfa_size_limit(64 * 1_024)
-                // Groups within each other; the compiler recurses over them.
+                // This limits nested groups, because the compiler recurses over them.
                 .nest_limit(32)
                 .build();
             match compiled {
@@ -56,6 +57,7 @@ impl Pattern {
         Err(last_error)
     }
 
+    /// Charges the budget for the worst case of matching `text`: its length times the compiled pattern's size.
     fn charge(&self, text: &str, budget: &mut Budget) -> Result<(), Fault> {
         budget.charge(1 + text.len().saturating_mul(self.size_kib) / 4)
     }

@@ -104,7 +104,7 @@ pub fn unix(number: f64) -> Option<Timestamp> {
 /// numbers.
 #[must_use]
 pub fn is_unset(at: Timestamp) -> bool {
-    // The first day of year 2, so that a zone in front of the text changes nothing.
+    // All of year 1 counts as unset, because a zone's offset may shift Go's zero time.
     const YEAR_2: i64 = -62_104_060_800;
     at.as_second() < YEAR_2 || at == Timestamp::UNIX_EPOCH
 }
@@ -151,7 +151,7 @@ pub fn any(written: &str) -> Result<Option<Timestamp>, UnclearZone> {
     {
         return Ok(Some(at));
     }
-    // A word in capitals behind what is no time either is no zone.
+    // The time is first read as if it were in GMT. If that fails, the text is no time, and its zone is no error.
     let Some(local) = text(&written.replacen(zone, "GMT", 1)) else {
         return Ok(None);
     };
@@ -231,7 +231,7 @@ fn parse_with_month_name(text: &str) -> Option<Timestamp> {
     if let Some(at) = parse_rfc2822(text) {
         return Some(at);
     }
-    // What stands in brackets is the zone's name; `date` has it before the year.
+    // The zone's name is removed: JavaScript appends it in parentheses, and `date` puts it before the year.
     let plain = text.split(" (").next().unwrap_or_default();
     let plain: Vec<&str> = plain
         .split_whitespace()
@@ -254,7 +254,7 @@ pub fn duration(text: &str) -> Option<SignedDuration> {
         Some(rest) => (true, rest),
         None => (false, text.strip_prefix('+').unwrap_or(text)),
     };
-    // No duration needs a longer text, so no longer one is read.
+    // Only `0` is valid without a unit. An empty text is refused, and so is one longer than any real duration.
     if rest == "0" || rest.is_empty() || rest.len() > 64 {
         return (rest == "0").then_some(SignedDuration::ZERO);
     }

@@ -58,6 +58,8 @@ impl Program {
     }
 }
 
+/// Adds the fields that `node` reads of the variables in `scope`, such as `a` for `body.a`, to `names`. Returns false
+/// if it uses such a variable in another way, and so may read any field.
 fn collect_fields(node: &Node, scope: Scope, names: &mut BTreeSet<Arc<str>>) -> bool {
     match &node.kind {
         Kind::Root(variable) => !scope.has(*variable),
@@ -84,6 +86,7 @@ struct Checker<S, V> {
 }
 
 impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
+    /// Returns the static type of a node. Fails if the node reads a field that its schema doesn't have.
     fn infer(&mut self, node: &Node) -> Result<Type<S>, String> {
         Ok(match &node.kind {
             Kind::Const(Value::Bool(_)) => Type::Bool,
@@ -144,7 +147,7 @@ impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
         }
     }
 
-    /// Checks parts of a loop, which may name its variables.
+    /// Type-checks the filter and body of a loop, with its variables in scope. `index` is `None` if it has only one.
     fn check_loop_body<'n>(
         &mut self,
         index: Option<Type<S>>,

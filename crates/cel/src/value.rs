@@ -1,6 +1,6 @@
 //! Defines the values of CEL expressions, and compares numbers.
 //!
-//! A clone is a counter: an expression that reads one field of a large body copies nothing.
+//! A clone only increments a reference count: an expression that reads one field of a large body copies nothing.
 
 use std::{cmp::Ordering, fmt, sync::Arc};
 
@@ -105,7 +105,7 @@ impl fmt::Display for Key {
 /// Returns the integer that equals a double, if there is one in 64 bits.
 #[must_use]
 pub fn whole(d: f64) -> Option<i64> {
-    // −2^63 is a double; 2^63 is the first that doesn't fit.
+    // The limit is 2^63: an `i64` holds −2^63, but not 2^63.
     const LIMIT: f64 = 9_223_372_036_854_776_000.0;
     if d.fract() != 0.0 || !(-LIMIT..LIMIT).contains(&d) {
         return None;
@@ -122,15 +122,14 @@ impl Map {
     /// Creates a map. If keys are equal, the last entry counts, as in most JSON readers.
     #[must_use]
     pub fn new(mut entries: Vec<(Key, Value)>) -> Self {
-        // Stable: among equal keys the order of insertion stays, and `dedup` below keeps the first
-        // of the reversed run.
+        // After the reversal and the stable sort, the last of equal keys comes first, and `dedup_by` keeps the first.
         entries.reverse();
         entries.sort_by(|(a, _), (b, _)| a.cmp(b));
         entries.dedup_by(|(later, _), (kept, _)| later == kept);
         Self(entries)
     }
 
-    /// Returns the value of the text key `name`.
+    /// Returns the value of the string key `name`. Keys of other types sort before all strings.
     #[must_use]
     pub fn field(&self, name: &str) -> Option<&Value> {
         self.search(|key| match key {

@@ -53,6 +53,7 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
             None
         }
     };
+    // A "wish" is a signed control message, such as the confirmation of an Amazon SNS subscription.
     if verifiers.iter().any(|entry| entry.wish(request).is_some()) {
         let what = "it is signed, and asks the gateway to confirm a subscription: it is no event";
         steps.push(step("signature", Ok(what.to_owned())));
@@ -77,9 +78,9 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
     steps
 }
 
-/// Checks whether an entry of `auth` accepts the request, with its own body or with one of `other_bodies`: forms
-/// that the sender may have signed, such as unpacked. The error is that of the first entry whose signature the
-/// request has.
+/// Verifies a request with the entries of `auth`. After a bad signature, it tries each of `other_bodies`, which the
+/// sender may have signed instead, such as the decompressed body. The error is that of the first entry whose signature
+/// the request has.
 pub fn verify_any_body<'a>(
     verifiers: &[Verifier],
     request: &Request<'a>,
@@ -98,7 +99,8 @@ pub fn verify_any_body<'a>(
     verdict
 }
 
-/// Returns the headers and the unpacked body of an accepted request, as they become a part of its event.
+/// Returns the headers and the decompressed body that are stored for an accepted request. Headers with credentials are
+/// left out, and a request without a media type gets the default one.
 pub fn stored_parts(
     endpoint: &Endpoint,
     request: &Request<'_>,
@@ -147,7 +149,7 @@ fn check_size(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Prob
     Ok(format!("{bytes} of {max} bytes"))
 }
 
-/// Returns the request's body as it was before compression. `None`: it wasn't compressed.
+/// Decompresses the request's body. `None`: it isn't compressed.
 fn unpack_body(endpoint: &Endpoint, request: &Request<'_>) -> Result<Option<Vec<u8>>, Problem> {
     let coding = encoding::declared(request.headers)?;
     let coding = coding.filter(|coding| coding.matches_magic(request.body));
@@ -163,6 +165,7 @@ fn describe_delivery_id(
     request: &Request<'_>,
     body: &[u8],
 ) -> Result<String, Problem> {
+    // The UID and the UUID are placeholders, since this event is never stored.
     let delivery = replay::delivery(
         &IngestorUid("".into()),
         &endpoint.replay,

@@ -35,7 +35,7 @@ fn intended_expression(text: &str, scope: Scope) -> Option<String> {
         let (_, rest) = text.split_once(open)?;
         Some(rest.split_once(close)?.0)
     });
-    // JSONPath, too, begins with a dollar.
+    // Besides templates, a JSONPath such as `$.kind` is recognized.
     let Some(path) = inner.or_else(|| text.strip_prefix("$.")) else {
         return reads_event(text, scope).then(|| text.to_owned());
     };

@@ -121,7 +121,7 @@ impl LintContext<'_> {
     /// without the expression's result, no event becomes an Observation.
     fn lint_expression(&self, path: &str, text: &str, is_needed: bool) -> Vec<Finding> {
         let scope = Scope::REQUEST.with(Variable::Item).with(Variable::Event);
-        // One that doesn't compile has its own error.
+        // An expression that doesn't compile is reported elsewhere, and gives no finding here.
         let program = Program::compile(text, scope).ok();
         let lookups = program.iter().flat_map(Program::lookups);
         let finding = |lookup: Lookup| {
@@ -169,6 +169,7 @@ impl LintContext<'_> {
         }
     }
 
+    /// Explains why no stored event has the header `name`. `None`: an event may have it.
     fn why_header_absent(&self, name: &str) -> Option<String> {
         let lower = name.to_ascii_lowercase();
         if *name != *lower {
@@ -188,6 +189,7 @@ impl LintContext<'_> {
         })
     }
 
+    /// Explains why `event.<name>` never exists, or never equals a string that the expression compares it with.
     fn why_event_field_absent(&self, lookup: &Lookup, name: &str) -> Option<String> {
         let inner = lookup.path.get(1);
         let why_never_equal = |canonical: fn(&str) -> Option<&'static str>| {
@@ -238,7 +240,8 @@ fn unknown_detail(name: &str) -> String {
     format!("normalize.details makes no {name}, so that no event has it")
 }
 
-/// Finds the texts that the expression of the field `name` can return and that aren't valid there.
+/// Reports the string literals that the expression for `severity` or `category` (`name`) can return and that are no
+/// valid values of that field.
 fn lint_vocabulary(name: &str, field: &Field, is_known: fn(&str) -> bool) -> Vec<Finding> {
     let program = field.expression.as_deref();
     let scope = Scope::REQUEST.with(Variable::Item);

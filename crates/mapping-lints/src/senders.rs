@@ -24,6 +24,7 @@ const CONSTANT_HEADERS: [&str; 12] = [
     "x-webhook-subscription",
 ];
 
+/// Returns the endpoint's settings that don't fit the requests of its webhook provider.
 pub(super) fn find(endpoint: &Endpoint) -> Vec<Finding> {
     let mut findings = lint_media_types(endpoint);
     findings.extend(lint_method(endpoint));
@@ -46,6 +47,7 @@ fn lint_media_types(endpoint: &Endpoint) -> Vec<Finding> {
         |provider: &Provider| !provider.sends.iter().any(|sent| endpoint.accepts(sent));
     let mut refused = providers(endpoint);
     refused.retain(is_refused);
+    // The finding is fatal if every entry of `auth` is for a refused provider that can't send another type.
     let fatal =
         refused.len() == endpoint.auth.len() && refused.iter().all(|provider| provider.always);
     let finding = |provider: &Provider| Finding {
@@ -60,6 +62,7 @@ fn lint_media_types(endpoint: &Endpoint) -> Vec<Finding> {
     refused.iter().map(finding).collect()
 }
 
+/// Returns a finding if `auth` names a provider and the endpoint refuses POST, which all providers send.
 fn lint_method(endpoint: &Endpoint) -> Option<Finding> {
     let providers = providers(endpoint);
     let first = providers.first()?;
@@ -76,7 +79,7 @@ fn lint_handshake(endpoint: &Endpoint) -> Option<Finding> {
         let template = auth.hmac.as_ref().and_then(|hmac| hmac.template.as_ref());
         template.is_some_and(|template| template.contains("{timestamp}"))
     };
-    // These entries are not made for one provider, and may fit this one.
+    // Generic entries aren't tied to one provider, so they may be able to verify this one.
     let is_generic =
         |auth: &Auth| auth.hmac.is_some() || auth.mtls.is_some() || auth.none.is_some();
     let mut entries = endpoint.auth.iter();

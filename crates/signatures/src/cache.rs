@@ -6,12 +6,12 @@ use std::{collections::HashMap, fmt, sync::Arc};
 use aws_lc_rs::digest::{Context, SHA256};
 use parking_lot::Mutex;
 
-/// Maximum number of tokens or certificate chains in each half of the cache of verified ones. When the new half is
-/// full, the old half makes room for it. A sender uses one or a few at a time, and both halves take some 300 KiB.
+/// Maximum number of tokens or certificate chains in each generation of the cache. A sender uses one or a few at a
+/// time, and both generations together take some 300 KiB.
 const HALF_CAPACITY: usize = 1_024;
 
-/// A cache of verified tokens and certificate chains, in two halves. When the young half is full, it replaces the
-/// old one, whose entries are dropped unless they were used again.
+/// A cache of verified tokens and certificate chains, in two generations. When the young one is full, it replaces
+/// the old one, whose entries are dropped unless they were used again.
 pub(crate) struct VerifiedCache<T>(Mutex<[Half<T>; 2]>);
 
 type Half<T> = HashMap<CacheKey, Arc<T>>;
@@ -40,6 +40,7 @@ impl<T> fmt::Debug for VerifiedCache<T> {
 }
 
 impl<T> VerifiedCache<T> {
+    /// Returns a cached entry. An entry of the old generation moves to the young one, so that it stays cached.
     pub(crate) fn get(&self, key: &CacheKey) -> Option<Arc<T>> {
         let [young, old] = &mut *self.0.lock();
         if let Some(entry) = young.get(key) {
@@ -56,6 +57,7 @@ impl<T> VerifiedCache<T> {
     }
 }
 
+/// Inserts an entry into the young generation. If that is full, it first replaces the old one, which is dropped.
 fn add<T>(young: &mut Half<T>, old: &mut Half<T>, key: CacheKey, entry: Arc<T>) {
     if young.len() >= HALF_CAPACITY {
         *old = std::mem::take(young);

@@ -100,7 +100,7 @@ pub fn authorities(pem: &[u8]) -> Result<Vec<TrustAnchor<'static>>, Unreadable> 
 pub fn begins_with_authority(pem: &[u8]) -> bool {
     let first = CertificateDer::pem_slice_iter(pem).next();
     let Some(Ok(first)) = first else { return false };
-    // An old authority says only by its own signature that it is one.
+    // An old root certificate has no CA flag, so a self-issued certificate counts, too.
     X509Certificate::from_der(&first)
         .is_ok_and(|(_, first)| first.is_ca() || first.issuer() == first.subject())
 }
@@ -142,6 +142,7 @@ impl Judge {
         }
     }
 
+    /// Checks a client's certificate chain and its names. Returns the period in which all its certificates are valid.
     fn verify_chain(
         &self,
         chain: &[CertificateDer<'_>],
@@ -170,7 +171,7 @@ impl Judge {
         if !self.names.matches(&certificate) {
             return Err(CertificateError::OtherName);
         }
-        // An authority between may end before the client's own certificate.
+        // An intermediate certificate may expire before the client's own.
         let mut validity = Validity {
             from: i64::MIN,
             to: i64::MAX,
@@ -186,6 +187,7 @@ impl Judge {
 }
 
 impl Names {
+    /// Returns whether the certificate has one of the expected subject alternative names, or none is expected.
     fn matches(&self, certificate: &X509Certificate<'_>) -> bool {
         if self.dns.is_empty() && self.uris.is_empty() && self.emails.is_empty() {
             return true;

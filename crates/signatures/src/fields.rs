@@ -136,6 +136,7 @@ impl Reader<'_> {
         )
     }
 
+    /// Parses one entry of a structured header (RFC 9651): an item, or a list of items in parentheses.
     fn member(&mut self) -> Option<Member> {
         if !self.eat(b'(') {
             return self.item().map(Member::Item);
@@ -181,6 +182,7 @@ impl Reader<'_> {
         Some(parameters)
     }
 
+    /// Parses one value of a structured header (RFC 9651): `"string"`, `:base64:`, `?1`, a number or a token.
     fn bare_item(&mut self) -> Option<Bare> {
         match self.0.first()? {
             b'"' => self.text(),
@@ -232,6 +234,7 @@ impl Reader<'_> {
         }
     }
 
+    /// Parses an integer of up to 15 digits, or a decimal of up to 12 digits and 3 more after the point (RFC 9651).
     fn number(&mut self) -> Option<Bare> {
         let sign = if self.eat(b'-') { "-" } else { "" };
         let integer = self.take_while(|byte| byte.is_ascii_digit());
@@ -305,6 +308,7 @@ impl fmt::Display for Member {
 /// Returns the canonical text of a header whose value is a dictionary (RFC 9651).
 pub(crate) fn dictionary_text(members: &[(String, Member)]) -> String {
     let member = |(key, member): &(String, Member)| match member {
+        // The value true (`?1`) is left out: only the key and the parameters are written.
         Member::Item(item) if item.value == Bare::Boolean(true) => {
             let text = item.to_string();
             format!("{key}{}", text.strip_prefix("?1").unwrap_or_default())

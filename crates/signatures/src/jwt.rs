@@ -168,7 +168,7 @@ impl Judge {
     }
 
     fn check_header(&self, header: &Header) -> Result<(), TokenError> {
-        // None of the extensions is supported, `b64` (RFC 7797) among them.
+        // `crit` lists extensions that the receiver must understand. None is supported, not even `b64` (RFC 7797).
         if header.crit.is_some() {
             return Err(TokenError::BadHeader);
         }
@@ -234,6 +234,7 @@ impl Judge {
             Some(name) => Some(text(name).ok_or(TokenError::BadClaim)?.into()),
         };
         let id = text("jti").filter(|id| is_id(id)).map(Arc::from);
+        // `rules.id` is true if tokens must have an id.
         if self.rules.id && id.is_none() {
             return Err(TokenError::BadClaim);
         }
@@ -282,7 +283,7 @@ fn time_claim(claim: Option<&Value>) -> Result<Option<i64>, TokenError> {
         return Ok(Some(seconds));
     }
     let seconds = claim.as_f64().ok_or(TokenError::Malformed)?;
-    // 2^53: beyond it a number of JSON isn't exact, and no time is meant.
+    // The upper bound is 2^53. Larger JSON numbers aren't exact, and are no plausible times.
     if !(0.0..9_007_199_254_740_992.0).contains(&seconds) {
         return Err(TokenError::Malformed);
     }

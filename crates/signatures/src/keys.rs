@@ -158,7 +158,7 @@ pub fn read(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>,
     if source == Source::Public {
         return unreadable("it is neither a JWKS nor a public key in PEM");
     }
-    // The line end that `kubectl create secret --from-file` leaves behind a text is not part of it.
+    // A text secret loses its trailing newline, which `kubectl create secret --from-file` keeps from the file.
     let end = text.iter().rposition(|byte| !b"\r\n".contains(byte));
     let secret = if std::str::from_utf8(text).is_ok() {
         text.get(..end.map_or(0, |end| end + 1)).unwrap_or_default()
@@ -168,6 +168,7 @@ pub fn read(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>,
     Ok(vec![Key::shared(secret, name.map(Box::from))?])
 }
 
+/// Reads the usable keys of a JWKS or of a single JWK. `default_id` is the id of keys without a `kid`.
 fn read_json(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>, Unreadable> {
     let Ok(probe) = serde_json::from_slice::<JwksProbe>(text) else {
         return unreadable("it begins like a JWKS and is no JSON");
@@ -188,7 +189,7 @@ fn read_json(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>
     for jwk in jwks {
         match Key::from_jwk(&jwk, name, source) {
             Ok(key) => keys.push(key),
-            // Sets hold keys for encryption, or of kinds that are unknown here, beside the others.
+            // An unusable key is skipped, because a JWKS may also have encryption keys or unknown types.
             Err(error) => last_error = error.0,
         }
     }
@@ -230,6 +231,7 @@ fn read_pem(text: &[u8], name: Option<&str>) -> Result<Vec<Key>, Unreadable> {
     Ok(keys)
 }
 
+/// Decodes the base64url value of a JWK's field. `name` is the field's name, for the error.
 fn decode_member(text: Option<&String>, name: &str) -> Result<Vec<u8>, Unreadable> {
     let decoded = text.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok());
     decoded.ok_or_else(|| Unreadable(format!("a key's `{name}` is missing or no base64url")))
@@ -255,12 +257,14 @@ impl Key {
         })
     }
 
+    /// Converts a JWK (RFC 7517) to a key that verifies signatures. `default_id` is used if it has no `kid`.
     fn from_jwk(jwk: &Jwk, name: Option<&str>, source: Source) -> Result<Self, Unreadable> {
         let is_for_signatures = jwk.usage.as_deref().is_none_or(|usage| usage == "sig");
         let verifies = |ops: &Vec<String>| ops.iter().any(|op| op == "verify");
         if !is_for_signatures || jwk.key_ops.as_ref().is_some_and(|ops| !verifies(ops)) {
             return unreadable("its keys aren't for signatures");
         }
+        // Only private keys have the field `d`.
         if jwk.d.is_some() {
             return unreadable("it holds a private key; the public one belongs here");
         }
@@ -363,12 +367,13 @@ impl Key {
         })
     }
 
+    /// Converts the key to the form that the crate `jsonwebtoken` needs.
     fn decoding_key(&self) -> Option<DecodingKey> {
         let der = match &self.material {
             Material::Shared(secret) => return DecodingKey::from_secret(secret).ok(),
             Material::Public(der) => der,
         };
-        // The library takes the key alone, without the algorithm that `SubjectPublicKeyInfo` names.
+        // `jsonwebtoken` takes the raw key, without the `SubjectPublicKeyInfo` around it.
         let info = SubjectPublicKeyInfo::from_der(der).ok();
         let key = info.map_or_else(|| der.into(), |(_, info)| info.subject_public_key.data);
         Some(match self.kind {
@@ -380,6 +385,7 @@ impl Key {
     }
 }
 
+/// Converts a JWK's RSA modulus `n` and exponent `e` to a public key in DER. A key that is too short is refused.
 fn rsa_public_key(jwk: &Jwk) -> Result<Vec<u8>, Unreadable> {
     let (n, e) = (
         decode_member(jwk.n.as_ref(), "n")?,

@@ -147,6 +147,8 @@ impl Judge {
         Err(first_error.unwrap_or(SignatureError::Missing))
     }
 
+    /// Verifies one signature of a request (RFC 9421). `components` and `parameters` are its entry in
+    /// `Signature-Input`: the signed parts of the request, and values such as `created`.
     fn verify_one(
         &self,
         request: &Request<'_>,
@@ -176,7 +178,7 @@ impl Judge {
         {
             return Err(SignatureError::NotCovered);
         }
-        // The digest is looked at before the signature: it costs less, and both must hold.
+        // The body's digest is checked before the signature, because that is cheaper.
         if !matches_body(request.headers, request.body) {
             return Err(SignatureError::BadDigest);
         }

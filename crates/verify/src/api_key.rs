@@ -54,10 +54,12 @@ impl Scheme for ApiKey {
         })
     }
 
+    /// Returns the number of accepted API keys.
     fn keys(&self) -> usize {
         self.hashes.len()
     }
 
+    /// Explains why a value of the Secret can't be used as an API key. `None`: it can.
     fn unfit(_: &ApiKeyAuth, value: &[u8]) -> Option<String> {
         hashed::why_unusable(value)
     }
@@ -73,7 +75,7 @@ impl Scheme for ApiKey {
 
     fn sign(config: &ApiKeyAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
         let key = secret_text(secret)?;
-        // A token without a word before it is a bearer token.
+        // In `Authorization`, a key without a scheme such as `Bearer` is sent as a bearer token.
         let is_bare = config.header.eq_ignore_ascii_case("authorization") && !key.contains(' ');
         let key = if is_bare {
             format!("Bearer {key}")

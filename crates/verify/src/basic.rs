@@ -66,10 +66,12 @@ impl Scheme for Basic {
         Ok(Self(users.collect()))
     }
 
+    /// Returns the number of accepted pairs of user and password.
     fn keys(&self) -> usize {
         self.0.len()
     }
 
+    /// Explains why a value of the Secret is no usable `user:password`. `None`: it is one.
     fn unfit(_: &SecretAuth, value: &[u8]) -> Option<String> {
         match split_credentials(value) {
             None => Some("it has no colon".to_owned()),

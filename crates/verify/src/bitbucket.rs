@@ -34,6 +34,7 @@ impl SignsBody for Bitbucket {
         auth.bitbucket.as_ref()
     }
 
+    /// Returns the name of the header with the delivery's id, which differs between Bitbucket Cloud and Data Center.
     fn delivery(headers: &HeaderMap) -> &'static str {
         if headers.contains_key(Self::DELIVERY) {
             Self::DELIVERY

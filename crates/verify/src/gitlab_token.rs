@@ -54,10 +54,12 @@ impl Scheme for GitlabToken {
         Ok(Self(Hashes::new(material.secrets)))
     }
 
+    /// Returns the number of accepted tokens.
     fn keys(&self) -> usize {
         self.0.len()
     }
 
+    /// Explains why a value of the Secret can't be used as a token. `None`: it can.
     fn unfit(_: &SecretAuth, value: &[u8]) -> Option<String> {
         hashed::why_unusable(value)
     }
@@ -67,7 +69,8 @@ impl Scheme for GitlabToken {
         if token.is_empty() || !self.0.contains(token) {
             return Err(Rejected::BadSignature.into());
         }
-        // "Resend Request" sends what GitLab's log has, without the e-mail addresses that were in it.
+        // The body may differ in a repeated delivery: GitLab's "Resend Request" sends its logged copy, which lacks the
+        // e-mail addresses.
         Ok(Accepted::new(Self::ABOUT.name)
             .with_id_header(DELIVERY)
             .with_changing_body())

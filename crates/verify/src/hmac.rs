@@ -90,7 +90,7 @@ impl Scheme for Hmac {
         headers: &[],
         event: None,
         provider: None,
-        // With `timestampHeader` and `idHeader` it can; what an entry leaves out, it can't tell.
+        // Stale and replayed requests are detected only if the entry sets `timestampHeader` and `idHeader`.
         blind: &[],
     };
 
@@ -102,12 +102,14 @@ impl Scheme for Hmac {
         Some(&config.secret_ref)
     }
 
+    /// Returns by how many seconds the signed time may differ from now, or 0 if no time is signed.
     fn tolerance(config: &HmacAuth) -> u32 {
         let signs_time = config.timestamp_header.is_some();
         let tolerance = config.tolerance_seconds.unwrap_or(TOLERANCE);
         if signs_time { tolerance } else { 0 }
     }
 
+    /// Returns the configured headers: the signature's, which is never stored, and those of time and id, which are.
     fn headers(config: &HmacAuth) -> Vec<Header> {
         let signature = Header::configured(&config.header, false);
         let others = [&config.timestamp_header, &config.id_header];
@@ -245,6 +247,7 @@ impl Hmac {
 }
 
 impl TimeHeader {
+    /// Returns the signed time in the request: the whole header, or its value after the prefix, such as `t=`.
     fn value_of<'a>(&self, request: &Request<'a>) -> Result<&'a [u8], Rejection> {
         let header = required_header(request, &self.header)?;
         if self.prefix.is_empty() {
@@ -278,7 +281,7 @@ impl<'a> PlaceholderValues<'a> {
 }
 
 fn decode(encoding: HmacEncoding, text: &[u8]) -> Option<Vec<u8>> {
-    // A SHA-512 in hexadecimal has 128 characters; nothing longer is looked at.
+    // The longest valid signature is a SHA-512 in hexadecimal, with 128 characters.
     if text.len() > 128 {
         return None;
     }
@@ -296,8 +299,7 @@ fn decode(encoding: HmacEncoding, text: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// Returns the header that has the signed time of a request, as configured. `signature` is the name of the
-/// signature's header.
+/// Returns the header and prefix of the signed time, or `None` if no time is signed.
 fn time_header(config: &HmacAuth, signature: &str) -> Result<Option<TimeHeader>, Unusable> {
     let Some(name) = config.timestamp_header.as_deref() else {
         return Ok(None);

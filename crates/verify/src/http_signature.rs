@@ -41,7 +41,7 @@ pub struct HttpSignature {
     /// Scheme and host of the URL that senders use.
     public_origin: (String, String),
     /// True if a signature for the host in the request's own `Host` header is accepted, too. If not, it must be for
-    /// the host of the gateway's public URL, which is in the field `public`.
+    /// the host of the gateway's public URL, which is in `public_origin`.
     any_host: bool,
 }
 
@@ -74,6 +74,7 @@ impl Scheme for HttpSignature {
         config.keys.secret_ref.as_ref()
     }
 
+    /// Returns the `ConfigMap` or URL that holds the keys. `None`: a Secret holds them.
     fn elsewhere(config: &HttpSignatureAuth) -> Option<Source<'_>> {
         keys::external_source(&config.keys)
     }
@@ -101,6 +102,7 @@ impl Scheme for HttpSignature {
         self.verifier.get().keys()
     }
 
+    /// Explains why a value of the key source has no key for the allowed algorithms. `None`: it has one.
     fn unfit(config: &HttpSignatureAuth, value: &[u8]) -> Option<String> {
         keys::why_unusable(&config.keys, &rules(config).algorithms, value)
     }
@@ -117,7 +119,8 @@ impl Scheme for HttpSignature {
         };
         let judge = self.verifier.get();
         let mut verdict = judge.judge(&message, request.now);
-        // Where the URL is known, a request for another host was meant for another endpoint.
+        // If no public URL is configured, a signature for the request's own `Host` is accepted, too. With a public URL,
+        // such a request was meant for another endpoint.
         let host = optional_header(request, "host").filter(|_| self.any_host);
         let host = host.and_then(|host| std::str::from_utf8(host).ok());
         if verdict == Err(request::SignatureError::BadSignature)
@@ -133,10 +136,12 @@ impl Scheme for HttpSignature {
         Ok(Accepted::new(Self::ABOUT.name).with_signed_id(signed.id))
     }
 
+    /// Returns the URL from which to fetch a key that is missing. `None`: the keys don't come from a URL.
     fn lacks(&self, _request: &Request<'_>) -> Option<String> {
         self.verifier.url()
     }
 
+    /// Replaces the keys by those in `text`, which was fetched from their URL. Returns whether they were replaced.
     fn learn(&self, _url: &str, text: &[u8]) -> bool {
         self.verifier
             .learn(text, |keys| Judge::new(self.rules.clone(), keys))
@@ -200,7 +205,7 @@ const fn algorithm(configured: HttpAlgorithm) -> Algorithm {
     }
 }
 
-/// Returns the time at which a request was signed: the parameter `created_at` of the first signature that has one.
+/// Returns the time at which a request was signed: the parameter `created` of the first signature that has one.
 fn created_at(request: &Request<'_>) -> Option<i64> {
     let input = std::str::from_utf8(optional_header(request, INPUT)?).ok()?;
     let (_, rest) = input.split_once(";created=")?;

@@ -65,6 +65,7 @@ impl Scheme for Jwt {
         config.keys.secret_ref.as_ref()
     }
 
+    /// Returns the `ConfigMap` or URL that holds the keys. `None`: a Secret holds them.
     fn elsewhere(config: &JwtAuth) -> Option<Source<'_>> {
         keys::external_source(&config.keys)
     }
@@ -74,6 +75,7 @@ impl Scheme for Jwt {
         vec![Header::configured(name, false)]
     }
 
+    /// Returns the usual maximum lifetime, in seconds, of a single-use token, or 0 if tokens may be reused.
     fn tolerance(config: &JwtAuth) -> u32 {
         if config.single_use {
             MAX_LIFETIME_SECONDS
@@ -110,6 +112,7 @@ impl Scheme for Jwt {
         self.verifier.get().keys()
     }
 
+    /// Explains why a value of the key source has no key for the allowed algorithms. `None`: it has one.
     fn unfit(config: &JwtAuth, value: &[u8]) -> Option<String> {
         keys::why_unusable(&config.keys, &rules(config).algorithms, value)
     }
@@ -126,7 +129,7 @@ impl Scheme for Jwt {
                 rejection(why)
             }
         })?;
-        // Only who has a valid token learns that its tenant is another.
+        // The tenant is checked after the signature, so a stranger can't probe for tenants.
         if token
             .tenant
             .as_deref()
@@ -134,6 +137,7 @@ impl Scheme for Jwt {
         {
             return Err(Rejected::OtherTenant.into());
         }
+        // `rules.id` is true for `singleUse`, where the token's id identifies the delivery.
         if self.rules.id {
             self.check_lifetime(token.expires().saturating_sub(request.now))?;
         }
@@ -145,10 +149,12 @@ impl Scheme for Jwt {
         })
     }
 
+    /// Returns the URL from which to fetch a key that is missing. `None`: the keys don't come from a URL.
     fn lacks(&self, _request: &Request<'_>) -> Option<String> {
         self.verifier.url()
     }
 
+    /// Replaces the keys by those in `text`, which was fetched from their URL. Returns whether they were replaced.
     fn learn(&self, _url: &str, text: &[u8]) -> bool {
         self.verifier
             .learn(text, |keys| Judge::new(self.rules.clone(), keys))
@@ -290,6 +296,7 @@ fn new_claims(config: &JwtAuth, outgoing: &Outgoing<'_>) -> Value {
         Some((claim.name.clone(), Value::from(value.as_str())))
     }));
     if let Some(tenant) = &config.tenant_claim {
+        // The path is `/hooks/<namespace>/…`, and the namespace is the tenant.
         let namespace = outgoing.uri.path().split('/').nth(2).unwrap_or_default();
         claims.insert(tenant.clone(), namespace.into());
     }

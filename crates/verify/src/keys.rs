@@ -103,6 +103,7 @@ impl<J: fmt::Debug> fmt::Debug for Refreshable<J> {
 }
 
 impl<J> Refreshable<J> {
+    /// Wraps a verifier. If its keys come from a URL, the response is kept, so that an unchanged one is recognized.
     pub(super) fn new(source: &KeySource, material: &Material<'_>, verifier: J) -> Self {
         let text = material.secrets.first().filter(|_| source.url.is_some());
         Self {
@@ -124,8 +125,8 @@ impl<J> Refreshable<J> {
         self.url.clone()
     }
 
-    /// Replaces the verifier by one with the keys in `text`, which the URL has returned. Returns false if the text
-    /// is already in use, or has no keys.
+    /// Replaces the verifier by one with the keys in `response`, which the URL has returned. Returns false if the
+    /// response is already in use, or has no keys.
     pub(super) fn learn(&self, text: &[u8], make: impl FnOnce(&[Key]) -> J) -> bool {
         let is_current = |current: &CurrentKeys<J>| current.text == text;
         if is_current(&self.current.read().unwrap_or_else(PoisonError::into_inner)) {

@@ -182,8 +182,8 @@ impl Verifier {
         Self::at(EndpointInfo::default(), auth, secrets)
     }
 
-    /// Creates the verifier of an `auth` entry from the values of its Secret, for the endpoint with the namespace
-    /// and URL in `endpoint`. Some schemes' signatures cover these; for all others, [`Verifier::new`] is enough.
+    /// Creates the verifier of an `auth` entry from the values of its Secret. `endpoint` has the namespace and URL,
+    /// which some schemes' signatures cover. For all other schemes, [`Verifier::new`] is enough.
     ///
     /// # Errors
     /// The `auth` entry can't be used, because its configuration or its Secret is wrong. It must then accept no
@@ -197,9 +197,8 @@ impl Verifier {
         Self::of(endpoint, auth, &values)
     }
 
-    /// Creates the verifier of an `auth` entry like [`Verifier::at`], but from the Secret's values with their
-    /// names. Some schemes use the name as the id of a key that has none. `endpoint` has the endpoint's namespace and
-    /// URL, which some schemes' signatures cover.
+    /// Creates the verifier of an `auth` entry from the Secret's values and their names, which some schemes use as key
+    /// ids. `endpoint` has the endpoint's namespace and URL, which some schemes' signatures cover.
     ///
     /// # Errors
     /// The `auth` entry can't be used, because its configuration or its Secret is wrong. It must then accept no
@@ -237,7 +236,7 @@ impl Verifier {
         let scheme = descriptor
             .create_verifier(auth, &material)
             .ok_or_else(ambiguous)??;
-        // In one place for all schemes: without a key nothing is accepted.
+        // This check covers all schemes that need a Secret: without a usable key, the entry is an error.
         if let Some(format) = about.secret.filter(|_| scheme.keys() == 0) {
             let unfit = if values.is_empty() {
                 Unfit::Absent
@@ -270,8 +269,8 @@ impl Verifier {
         })
     }
 
-    /// Creates the verifier of an `auth` entry from the content of the referenced Secret or `ConfigMap`. Also
-    /// returns which values of this object are used as keys.
+    /// Creates the verifier of an `auth` entry from the `data` of its Secret or `ConfigMap`, and reports which values
+    /// are used as keys. If the entry names none of several values, [`Several::of`] guesses which are keys.
     ///
     /// # Errors
     /// The `auth` entry can't be used, because its configuration or its Secret is wrong. It must then accept no
@@ -323,7 +322,7 @@ impl Verifier {
     /// # Errors
     /// The configuration of the entry contradicts itself. The error names the wrong field.
     pub fn check(auth: &Auth) -> Result<(), Misconfigured> {
-        // A scheme checks its configuration before anybody looks at its keys.
+        // Every scheme checks its configuration before its keys, so an error about the Secret means that it passed.
         match Self::new(auth, &[]) {
             Ok(_) | Err(Unusable::Secret { .. }) => Ok(()),
             Err(Unusable::Configuration(error)) => Err(error),
@@ -363,6 +362,7 @@ impl Verifier {
         verdict.map_err(|rejection| self.explain_rejection(rejection))
     }
 
+    /// Adds an explanation for the operator to a rejection, with a hint if the Secret has only binary values.
     fn explain_rejection(&self, rejection: Rejection) -> Rejection {
         if rejection == Rejection::from(Rejected::MissingSignature) {
             return rejection.why.because(self.unsigned_detail.clone());
@@ -399,13 +399,13 @@ impl Verifier {
     /// key.
     #[must_use]
     pub fn lacks(&self, request: &Request<'_>) -> Option<String> {
-        // Asked first, since it costs most schemes nothing.
+        // The URL is looked up before verifying, because most schemes have none and so skip the verification.
         let url = self.scheme.missing_key_url(request)?;
         let is_unknown = self.verify(*request) == Err(Rejected::UnknownKey);
         is_unknown.then_some(url)
     }
 
-    /// Adds the keys that a URL from [`Verifier::missing_key_url`] has returned. Returns false if none of them is new.
+    /// Adds the keys that were fetched from a URL that [`Verifier::lacks`] named. Returns false if none is new.
     #[must_use]
     pub fn learn(&self, url: &str, text: &[u8]) -> bool {
         self.scheme.add_keys(url, text)

@@ -35,7 +35,7 @@ impl Scheme for Mtls {
         headers: &[],
         event: None,
         provider: None,
-        // TLS covers the way, and the certificate says nothing of a single event.
+        // TLS protects the connection, but the certificate proves nothing about a single event.
         blind: &[Bad::Stale, Bad::Replayed, Bad::Tampered],
     };
 
@@ -47,6 +47,7 @@ impl Scheme for Mtls {
         config.ca.secret_ref.as_ref()
     }
 
+    /// Returns the `ConfigMap` with the CA bundle. `None`: a Secret holds it.
     fn elsewhere(config: &MtlsAuth) -> Option<Source<'_>> {
         config.ca.config_map_ref.as_ref().map(Source::ConfigMap)
     }
@@ -69,10 +70,12 @@ impl Scheme for Mtls {
         })
     }
 
+    /// Returns the number of usable CA bundles.
     fn keys(&self) -> usize {
         self.bundles
     }
 
+    /// Explains why a value of the Secret or `ConfigMap` is no CA bundle. `None`: it is one.
     fn unfit(_: &MtlsAuth, value: &[u8]) -> Option<String> {
         authorities(value).err().map(|error| error.to_string())
     }
@@ -84,7 +87,7 @@ impl Scheme for Mtls {
     }
 
     fn sign(_config: &MtlsAuth, _secret: &[u8], _outgoing: &Outgoing<'_>) -> Signed {
-        // The connection has the certificate, and not the request.
+        // No header is needed: the client presents its certificate in the TLS handshake.
         Ok(Vec::new())
     }
 }

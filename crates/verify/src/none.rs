@@ -38,6 +38,7 @@ impl Scheme for Nothing {
         Ok(Self)
     }
 
+    /// Returns the number of keys, of which this scheme needs none.
     fn keys(&self) -> usize {
         0
     }
@@ -46,6 +47,7 @@ impl Scheme for Nothing {
         Ok(Accepted::new(Self::ABOUT.name))
     }
 
+    /// Returns only the header with the delivery's id, since this scheme has no signature.
     fn sign(_: &NoAuth, _: &[u8], outgoing: &Outgoing<'_>) -> Signed {
         to_headers(&[("idempotency-key", outgoing.id)])
     }

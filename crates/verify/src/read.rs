@@ -108,7 +108,7 @@ fn valid_id(text: &[u8]) -> Option<&str> {
     std::str::from_utf8(text).ok().filter(|_| is_valid)
 }
 
-/// Returns the time that a request's signature covers as text. [`parse_unix_seconds`] has accepted this time before.
+/// Returns a signed timestamp as text. It is ASCII, because [`parse_unix_seconds`] has accepted it before.
 pub(super) fn time_text(time: &[u8]) -> &str {
     std::str::from_utf8(time).unwrap_or_default()
 }
@@ -122,7 +122,7 @@ pub(super) fn secret_text(secret: &[u8]) -> Result<&str, String> {
 /// `None`: the body is something else, or the value can't be an id.
 pub(super) fn id_from_json<'a>(body: &'a [u8], name: &str) -> Option<&'a str> {
     let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
-    // Most bodies without such a member are forms.
+    // Bodies that are no JSON object, mostly forms, are skipped without parsing.
     if !body.trim_ascii_start().starts_with(b"{") {
         return None;
     }

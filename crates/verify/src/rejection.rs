@@ -52,7 +52,7 @@ impl Rejected {
         }
     }
 
-    /// Adds an explanation to the reason for refusing a request. It must not repeat anything of the request.
+    /// Creates a rejection with this reason and an explanation, which must not quote the request.
     pub(super) fn because(self, detail: impl Into<Cow<'static, str>>) -> Rejection {
         Rejection {
             why: self,
@@ -117,6 +117,7 @@ impl Rejection {
                 let all_headers = header_list(headers.iter());
                 format!("a header is missing beside the signature, or can't be read: {all_headers}")
             }
+            // A scheme that can't detect a changed body sends a key, and not a signature.
             Rejected::BadSignature if about.blind.contains(&Bad::Tampered) => {
                 format!("{signature_header} has none of the endpoint's keys")
             }

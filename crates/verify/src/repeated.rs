@@ -82,7 +82,7 @@ impl SecretFinder {
         if self.hashes.is_empty() {
             return false;
         }
-        // A word such as `Bearer` may stand before it.
+        // The last word is tried, too, because a scheme such as `Bearer` may precede the secret.
         let last_word = text.rsplit(u8::is_ascii_whitespace).next().unwrap_or(text);
         [text, last_word].into_iter().any(|part| {
             let hash = Hash::digest(part);

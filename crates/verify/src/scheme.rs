@@ -149,8 +149,8 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// Adds the keys that the gateway has fetched from a URL because a request needed them; [`Scheme::missing_key_url`] has
-    /// returned the URL. Returns false if none of the keys is new.
+    /// Adds the keys that the gateway has fetched from a URL that [`Scheme::lacks`] named, because a request needed
+    /// them. Returns false if none of the keys is new.
     fn learn(&self, _url: &str, _text: &[u8]) -> bool {
         false
     }

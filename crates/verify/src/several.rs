@@ -85,6 +85,7 @@ impl Several {
     }
 }
 
+/// Guesses by names and contents which values of a Secret are keys, and returns their names.
 fn likely_keys(auth: &Auth, data: &BTreeMap<String, SecretBytes>) -> Vec<String> {
     let has_secret = data
         .keys()
@@ -97,7 +98,7 @@ fn likely_keys(auth: &Auth, data: &BTreeMap<String, SecretBytes>) -> Vec<String>
         let guess = match name_suggests_secret(name) {
             _ if auth.mtls.is_some() || is_file(value) => KeyGuess::Other,
             Some(false) => KeyGuess::Other,
-            // The public half of a pair, such as `api_key` and `api_secret`.
+            // Beside a name such as `api_secret`, a name such as `api_key` is the public half of the pair.
             None if has_secret
                 && name_words(name).len() > 1
                 && name.to_ascii_lowercase().ends_with("key") =>
@@ -112,7 +113,7 @@ fn likely_keys(auth: &Auth, data: &BTreeMap<String, SecretBytes>) -> Vec<String>
         (name, guess)
     });
     let guesses: Vec<_> = guesses.collect();
-    // Beside anything else, an id is only an id.
+    // Values that may be keys or ids count as keys only if the Secret has no other kind of value.
     let all_unsure = guesses.iter().all(|(_, guess)| *guess == KeyGuess::Unsure);
     let keys = guesses
         .into_iter()
@@ -167,6 +168,7 @@ fn is_key_file(auth: &Auth, name: &str, value: &[u8]) -> bool {
 /// Returns whether a value of a Secret is the content of a file, such as PEM, JSON or a certificate.
 fn is_file(value: &[u8]) -> bool {
     let begins = |start: &[u8]| value.trim_ascii_start().starts_with(start);
+    // A certificate in DER begins with 0x30 0x82, which is `MII` in base64.
     let certificate = begins(&[0x30, 0x82]) || (begins(b"MII") && value.len() > 256);
     certificate || begins(b"-----BEGIN") || begins(b"{") || value.len() > MAX_KEY_BYTES
 }
@@ -177,6 +179,7 @@ fn is_ordinary_value(value: &[u8]) -> bool {
     url || value.is_ascii() && !value.iter().any(u8::is_ascii_alphabetic)
 }
 
+/// Guesses from its content alone whether a value of a Secret is a key. Binary data always counts as one.
 fn guess_by_content(auth: &Auth, value: &[u8]) -> KeyGuess {
     let Ok(text) = std::str::from_utf8(value) else {
         return KeyGuess::Key;
@@ -190,7 +193,7 @@ fn guess_by_content(auth: &Auth, value: &[u8]) -> KeyGuess {
     if text.len() >= MIN_KEY_BYTES && is_random(text) {
         return KeyGuess::Key;
     }
-    // People choose passwords. A Secret with nothing but `user:password` is a list of users.
+    // A chosen password needn't look random. It counts if the Secret has only values such as `user:password`.
     let password = text.split_once(':').map(|(_, password)| password);
     if auth.basic.is_some()
         && password.is_some_and(|password| !is_ordinary_value(password.as_bytes()))
@@ -231,11 +234,12 @@ fn is_random(text: &str) -> bool {
     let class_changes = text.as_bytes().windows(2).filter(|pair| {
         let [before, after] = pair else { return false };
         match (class(before), class(after)) {
-            // A name begins with a capital.
+            // A capital before a lower-case letter doesn't count, because words in names begin that way.
             (Some(2), Some(1)) | (None, _) | (_, None) => false,
             (before, after) => before != after,
         }
     });
     let marks = text.bytes().filter(|byte| b"!#$%^&*|~<>?;".contains(byte));
+    // A key needs one change or symbol per six characters, and four are enough for any length.
     6 * (class_changes.count() + marks.count()) >= text.len().min(24)
 }

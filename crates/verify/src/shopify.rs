@@ -35,6 +35,7 @@ impl SignsBody for Shopify {
         auth.shopify.as_ref()
     }
 
+    /// Returns the name of the header that identifies the delivery: the event's id if present, else the webhook's.
     fn delivery(headers: &HeaderMap) -> &'static str {
         if headers.contains_key(Self::DELIVERY) {
             Self::DELIVERY

@@ -81,6 +81,7 @@ impl Scheme for Sns {
         })
     }
 
+    /// Returns the number of accepted topics, which stand in for keys because this scheme has no Secret.
     fn keys(&self) -> usize {
         self.topics.len()
     }
@@ -93,6 +94,7 @@ impl Scheme for Sns {
         Ok(Accepted::new(Self::ABOUT.name).with_signed_id(message.message_id))
     }
 
+    /// Returns what a verified SNS control message asks for: to confirm a subscription, or to log that it has ended.
     fn wish(&self, request: &Request<'_>) -> Option<Wish> {
         let message = self.verified_message(request).ok()?;
         match message.kind {
@@ -105,6 +107,7 @@ impl Scheme for Sns {
         }
     }
 
+    /// Returns the URL from which to fetch the message's signing certificate, if the topic and the URL are trusted.
     fn lacks(&self, request: &Request<'_>) -> Option<String> {
         let message = Message::read(request.body).ok()?;
         message
@@ -113,6 +116,7 @@ impl Scheme for Sns {
             .map(str::to_owned)
     }
 
+    /// Caches the signing certificate that was fetched from `url`. Returns true if it is readable and the URL is new.
     fn learn(&self, url: &str, text: &[u8]) -> bool {
         let Ok(certificate) = Certificate::read(text) else {
             return false;

@@ -114,6 +114,7 @@ impl Scheme for StandardWebhooks {
         self.hmac_keys.len() + self.public_keys.len()
     }
 
+    /// Explains why a value of the Secret was refused as a key. Must be called only for refused values.
     fn unfit(_: &SecretAuth, value: &[u8]) -> Option<String> {
         let why = if value.starts_with(b"whsk_") {
             "it is the private key; the public one, `whpk_…`, belongs here"
@@ -152,7 +153,7 @@ impl Scheme for StandardWebhooks {
             return Err(Rejected::BadSignature.into());
         }
         let accepted = Accepted::new(Self::ABOUT.name).with_signed_id(envelope.id);
-        // See `gitlab_token.rs`: GitLab repeats a delivery with another body.
+        // GitLab may repeat a delivery with another body, so the id alone identifies it.
         Ok(if request.headers.contains_key("x-gitlab-event") {
             accepted.with_changing_body()
         } else {
@@ -186,6 +187,7 @@ impl Scheme for StandardWebhooks {
     }
 }
 
+/// Decodes an HMAC key from base64, with or without the prefix `whsec_`. `None`: it is invalid or too short.
 fn shared_key(secret: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     let text = secret.strip_prefix(b"whsec_").unwrap_or(secret);
     let key = BASE64.decode(text).ok().map(Zeroizing::new)?;
@@ -201,6 +203,7 @@ fn private_key(text: &[u8]) -> Option<Ed25519KeyPair> {
 }
 
 impl StandardWebhooks {
+    /// Verifies an Ed25519 signature (`v1a`) with each public key. `attempts_left` limits the work for one request.
     fn verify_public(
         &self,
         envelope: &Envelope<'_>,

@@ -36,6 +36,7 @@ impl SignsTime for Stripe {
         auth.stripe.as_ref()
     }
 
+    /// Returns the signed timestamp, which follows `t=` in the signature's header.
     fn time<'a>(_: &Request<'a>, signature: &'a [u8]) -> Result<&'a [u8], Rejection> {
         list::single_value(signature, b"t=")
     }

@@ -106,7 +106,7 @@ impl<P: SignsTime> Scheme for TimedMac<P> {
         }
         let accepted = Accepted::new(P::ABOUT.name);
         Ok(match id_from_json(request.body, P::ID) {
-            // Beside the id stands what changes between attempts, such as Stripe's `pending_webhooks`.
+            // The body may change between attempts, as Stripe's `pending_webhooks` does, so only the id counts.
             Some(id) => accepted.with_signed_id(id).with_changing_body(),
             None => accepted.with_signed_time(time_text(time)),
         })

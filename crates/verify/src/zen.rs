@@ -125,7 +125,7 @@ impl Scheme for Zen {
         decode_lower_hex(text, &mut signature)
             .filter(|()| envelope.has_signature(&self.keys, request.body, &signature))
             .ok_or(Rejected::BadSignature)?;
-        // Only who has the key learns that the tenant is another.
+        // The tenant is checked after the signature, so a stranger can't probe for tenants.
         if envelope.tenant != self.tenant.as_bytes() {
             return Err(Rejected::OtherTenant.into());
         }
@@ -136,7 +136,7 @@ impl Scheme for Zen {
     }
 
     fn sign(config: &ZenAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
-        // As the endpoint has it: its namespace, where nobody says otherwise.
+        // The tenant defaults to the namespace in the path `/hooks/<namespace>/…`, as it does at the endpoint.
         let namespace = outgoing.uri.path().split('/').nth(2);
         let tenant = config.tenant.as_deref().or(namespace).unwrap_or_default();
         let time = outgoing.now.to_string();

@@ -13,6 +13,7 @@ use crate::{
 // === loops ===
 
 impl Evaluator<'_> {
+    /// Evaluates `operand.optMap(x, body)`, or `optFlatMap` if `flat`. `body` runs only if the optional has a value.
     pub(super) fn opt_map(&mut self, operand: &Node, body: &Node, flat: bool) -> Outcome {
         let inner = match self.eval(operand)? {
             Value::Optional(inner) => inner,
@@ -40,6 +41,7 @@ impl Evaluator<'_> {
         }
     }
 
+    /// Evaluates a CEL macro that loops over a list or map, such as `all`, `map` or `filter`.
     pub(super) fn fold(&mut self, fold: &Fold) -> Outcome {
         let range = self.eval(&fold.range)?;
         let depth = self.locals.len();
@@ -160,6 +162,7 @@ impl Accumulator {
         }
     }
 
+    /// Returns the loop's result. In `all` and `exists`, an element that decides the result overrides earlier errors.
     fn finish(self) -> Outcome {
         match self.kind {
             FoldKind::All | FoldKind::Exists => match (self.decided, self.first_error) {
@@ -177,6 +180,7 @@ impl Accumulator {
 // === patterns ===
 
 impl Evaluator<'_> {
+    /// Evaluates `matches`, `find` or `findAll`. `args` has the text, and for `findAll` an optional limit.
     pub(super) fn regex(
         &mut self,
         operation: RegexOperation,

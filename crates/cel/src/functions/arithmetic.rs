@@ -28,7 +28,7 @@ fn checked(result: Option<Value>) -> Outcome {
 
 /// Returns whether CEL can represent this time: the years 1 to 9999.
 pub(super) fn is_valid_time(at: Timestamp) -> bool {
-    // 0001-01-01T00:00:00Z; the library ends with the year 9999.
+    // The bound is 0001-01-01T00:00:00Z. No upper bound is needed, since `jiff` ends with the year 9999.
     at.as_nanosecond() >= -62_135_596_800_000_000_000
 }
 

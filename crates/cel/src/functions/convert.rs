@@ -118,7 +118,7 @@ fn int(args: &[Value], budget: &mut Budget) -> Outcome {
     match arg(args, 0) {
         Value::Int(int) => Ok(Value::Int(*int)),
         Value::Uint(_) => int_arg("int", args, 0).map(Value::Int),
-        // −2^63 is no result: it may be what a smaller number was rounded to.
+        // −2^63 is refused, because a number below the range of `i64` may have been rounded to it.
         Value::Double(double) => match whole(double.trunc()) {
             Some(int) if int != i64::MIN => Ok(Value::Int(int)),
             Some(_) | None => Fault::new("int(): the double is too large"),
@@ -139,7 +139,7 @@ fn uint(args: &[Value], budget: &mut Budget) -> Outcome {
         Value::Uint(uint) => Ok(Value::Uint(*uint)),
         Value::Int(int) => u64::try_from(*int).map(Value::Uint).or_else(too_large),
         Value::Double(double) => {
-            // 2^64 is a double; what is below fits.
+            // The upper bound is 2^64, so every double in the range fits into a `u64`.
             if !(0.0..18_446_744_073_709_552_000.0).contains(&double.trunc()) {
                 return Fault::new("uint(): the number is negative or too large");
             }

@@ -43,6 +43,7 @@ fn format(args: &[Value], budget: &mut Budget) -> Outcome {
     Ok(Value::text(&output))
 }
 
+/// Splits a precision such as `.2` off the text after a `%`. Returns the precision (6 by default) and the rest.
 fn precision(clause: &str) -> Result<(usize, &str), Fault> {
     let Some(digits) = clause.strip_prefix('.') else {
         return Ok((6, clause));
@@ -57,6 +58,7 @@ fn precision(clause: &str) -> Result<(usize, &str), Fault> {
     }
 }
 
+/// Appends one value to `output` as the format verb says, such as `d` for `%d`.
 fn write(
     verb: char,
     precision: usize,

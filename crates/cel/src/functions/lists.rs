@@ -47,7 +47,7 @@ pub(super) const TABLE: &[Entry] = &[
     }),
 ];
 
-/// Returns whether every element of the argument `subset` is in the argument `superset`.
+/// Returns whether the list `args[superset_index]` has every element of the list `args[subset_index]`.
 fn contains_all(
     function: &str,
     args: &[Value],
@@ -55,6 +55,7 @@ fn contains_all(
     superset: usize,
     budget: &mut Budget,
 ) -> Result<bool, Fault> {
+    // This call only checks that the argument is a list.
     list(function, args, superset)?;
     for item in list(function, args, subset)?.iter() {
         if !contains(arg(args, superset), item, budget)? {
@@ -158,7 +159,7 @@ fn slice(args: &[Value], budget: &mut Budget) -> Outcome {
 fn sort(args: &[Value], budget: &mut Budget) -> Outcome {
     let items = list("sort", args, 0)?;
     if let Some(first) = items.first() {
-        // One that can't be compared with itself can't be sorted, even alone.
+        // Comparing the first element with itself refuses a type without an order, even in a list of one element.
         ordered(first, first, budget)?;
     }
     let mut runs: Vec<Vec<Value>> = items.iter().map(|item| vec![item.clone()]).collect();
@@ -217,7 +218,7 @@ fn flatten(args: &[Value], budget: &mut Budget) -> Outcome {
         2 => int("flatten", args, 1)?,
         _ => 1,
     };
-    // More levels than a body can have, and what an expression may add to them.
+    // The limit of 128 exceeds the nesting of any body, plus the levels that an expression can add.
     let Some(depth) = u8::try_from(depth).ok().filter(|depth| *depth <= 128) else {
         return Fault::new("flatten(): the depth is 0 to 128");
     };

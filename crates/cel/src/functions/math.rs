@@ -119,6 +119,7 @@ fn sign(args: &[Value], _: &mut Budget) -> Outcome {
     }
 }
 
+/// Applies a bitwise operation to two arguments that are both `int` or both `uint`.
 fn bits(function: &str, args: &[Value], combine: fn(u64, u64) -> u64) -> Outcome {
     match (arg(args, 0), arg(args, 1)) {
         (Value::Int(a), Value::Int(b)) => Ok(Value::Int(

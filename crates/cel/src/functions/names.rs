@@ -18,7 +18,7 @@ pub(super) const TABLE: &[Entry] = &[
     method("validate", 2, 2, validate),
 ];
 
-/// Returns an optional list of what is wrong with a text, which is empty if the text has the format.
+/// Implements `format.qualifiedName().validate(text)`. Returns an optional list of errors, absent for a valid text.
 fn validate(args: &[Value], _: &mut crate::Budget) -> Outcome {
     let Value::Type(QUALIFIED_NAME) = arg(args, 0) else {
         return wrong_argument(
@@ -44,7 +44,7 @@ fn is_cidr(text: &str) -> bool {
         Ok(IpAddr::V6(_)) => 128,
         Err(_) => return false,
     };
-    // Neither a sign nor a leading zero.
+    // Comparing with the formatted number refuses a sign and leading zeros.
     bits.parse::<u8>()
         .is_ok_and(|number| number <= max_bits && number.to_string() == bits)
 }
@@ -64,7 +64,7 @@ fn is_qualified_name(text: &str) -> bool {
         && prefix.is_none_or(is_subdomain)
 }
 
-/// Returns whether a text begins and ends with a character that `edge` allows, and has only these and `inner` ones.
+/// Returns whether a text has only bytes that `is_edge_byte` accepts, with `inner_bytes` also allowed between them.
 fn is_word(text: &str, edge: impl Fn(u8) -> bool, inner: &[u8]) -> bool {
     let bytes = text.as_bytes();
     let ends = [bytes.first(), bytes.last()];

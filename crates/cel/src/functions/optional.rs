@@ -57,6 +57,7 @@ pub(super) fn unwrap_or_none(value: Option<&Value>) -> Outcome {
     Ok(value.map_or(Value::Optional(None), some))
 }
 
+/// Returns whether a value is the zero value of its type, for `optional.ofNonZeroValue`.
 fn is_zero(value: &Value) -> bool {
     match value {
         Value::Null => true,

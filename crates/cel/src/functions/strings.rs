@@ -40,6 +40,7 @@ pub(super) const TABLE: &[Entry] = &[
     global("strings.quote", 1, 1, quote),
 ];
 
+/// Returns the first argument, which must be a string, and charges the budget for reading it.
 fn charged_text<'a>(
     function: &str,
     args: &'a [Value],
@@ -50,6 +51,7 @@ fn charged_text<'a>(
     Ok(text)
 }
 
+/// Returns the two string arguments of a search, and charges the budget for reading only the second.
 fn text_pair<'a>(
     function: &str,
     args: &'a [Value],
@@ -117,7 +119,7 @@ fn last_index_of(args: &[Value], budget: &mut Budget) -> Outcome {
     }
     let haystack = charged_text("lastIndexOf", args, budget)?;
     let part = text("lastIndexOf", args, 1)?;
-    // A match may begin at the position, and reach behind it.
+    // The third argument is the last position at which a match may begin, so the match may end after it.
     let until = match args.len() {
         3 => {
             let begin = byte_offset("lastIndexOf", haystack, int("lastIndexOf", args, 2)?)?;
@@ -158,6 +160,7 @@ fn replace(args: &[Value], budget: &mut Budget) -> Outcome {
     Ok(Value::text(&result))
 }
 
+/// Implements `text.split(separator, limit)`. A negative limit means none. An empty separator splits into characters.
 fn split(args: &[Value], budget: &mut Budget) -> Outcome {
     let haystack = charged_text("split", args, budget)?;
     let separator = text("split", args, 1)?;

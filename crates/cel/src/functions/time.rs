@@ -52,6 +52,7 @@ pub(super) const TABLE: &[Entry] = &[
     }),
 ];
 
+/// Implements a getter such as `getHours` for a duration. `None`: the receiver is no duration.
 fn duration_part(
     function: &str,
     args: &[Value],
@@ -66,6 +67,7 @@ fn duration_part(
     }
 }
 
+/// Implements a getter such as `getHours` for a timestamp, in the time zone of the second argument or else in UTC.
 fn timestamp_part(function: &str, args: &[Value], read: fn(&Zoned) -> i64) -> Outcome {
     let at = match arg(args, 0) {
         Value::Timestamp(at) => *at,

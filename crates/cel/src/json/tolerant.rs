@@ -95,8 +95,8 @@ pub(super) fn read<M: JsonSink>(
         if !(text.trim_start().starts_with('{') && reader.rest().starts_with('{')) {
             return Err("trailing characters");
         }
-        // The text is read again from its start: as an item of a list, the first object is one level deeper,
-        // too.
+        // The text is a stream of objects, which becomes a list. It is read again from the start, because the first
+        // object is then one level deeper.
         reader.offset = 0;
         *reader.limits = initial;
         reader.documents()
@@ -145,8 +145,8 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
         Ok(self.sink.list(list))
     }
 
-    /// Reads the character behind an item of a JSON list or object. Returns true for the closing `mark`, and false
-    /// for a comma before another item.
+    /// Reads the comma or the `closing` bracket after an item of a JSON list or object. Returns true if the list or
+    /// object has ended. A trailing comma is tolerated.
     fn read_separator(&mut self, mark: char, missing: &'static str) -> Read<bool> {
         if !self.eat(',') {
             return self.expect(mark, missing).map(|()| true);
@@ -162,8 +162,7 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
         self.offset += spaces.unwrap_or(rest.len());
     }
 
-    /// Skips white space in the JSON text, and then the character `mark` if it follows. Returns whether `mark`
-    /// followed.
+    /// Skips white space, and then the character `expected` if it is next. Returns whether it was.
     fn eat(&mut self, mark: char) -> bool {
         self.skip_space();
         let is_next = self.rest().starts_with(mark);
@@ -253,7 +252,7 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
             let (plain, after) = rest.split_at_checked(end).unwrap_or_default();
             self.tolerated |= plain.bytes().any(|byte| byte < b' ');
             self.offset += end + 1;
-            // An empty text takes over what is added to it, borrowed.
+            // `+=` on an empty `Cow` borrows, so a string without escapes isn't copied.
             text += plain;
             if after.starts_with('"') {
                 return Ok(text);
@@ -280,8 +279,8 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
         Ok(char)
     }
 
-    /// Reads a `\u` escape of a JSON string: `u` and four hexadecimal digits, or two such escapes that stand for
-    /// one character.
+    /// Reads a `\u` escape of a JSON string from its `u` on, or two of them that form a UTF-16 surrogate pair. A lone
+    /// surrogate becomes U+FFFD.
     fn read_code_unit(&mut self) -> Read<char> {
         let digits = |text: &str| {
             let digits = text.get(1..5)?;

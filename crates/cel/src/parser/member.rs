@@ -38,6 +38,7 @@ const RESERVED: [&str; 18] = [
 // === members ===
 
 impl Parser {
+    /// Parses a primary expression and the fields, method calls and indices after it, such as `a.b[0].size()`.
     pub(super) fn member(&mut self) -> Parsed {
         let mut node = self.primary()?;
         loop {
@@ -214,6 +215,8 @@ impl Parser {
         })
     }
 
+    /// Resolves an identifier to a constant, a call, a loop variable, an input variable or a type. `skips_locals` is
+    /// true after a leading dot, as in `.body`, which never names a loop variable.
     fn name(&mut self, name: &Arc<str>, at: usize, outermost: bool) -> Parsed {
         let constant = match name.as_ref() {
             "true" => Some(Value::Bool(true)),
@@ -248,6 +251,7 @@ impl Parser {
         }
     }
 
+    /// Returns the input variable of this name, such as `body`. Fails if this expression may not use that variable.
     fn variable(&self, name: &str, at: usize) -> Result<Option<Variable>, SyntaxError> {
         let Some(variable) = Variable::from_name(name) else {
             return Ok(None);
@@ -294,6 +298,7 @@ impl Parser {
         self.call(Style::Global, name, args, at)
     }
 
+    /// Builds the node for the macro `has(a.b)` from its parsed argument.
     fn has(&self, mut args: Vec<Node>, at: usize) -> Parsed {
         let argument = args.pop().filter(|_| args.is_empty());
         let Some(Node { depth, kind }) = argument else {

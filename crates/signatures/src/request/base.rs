@@ -43,7 +43,8 @@ impl<'a> Covered<'a> {
             let Bare::Text(name) = &item.value else {
                 return None;
             };
-            // A part of a field, or its mere bytes, doesn't stand for the field.
+            // A component with a parameter such as `key` (one member) or `bs` (raw bytes) doesn't count as covering its
+            // header. Only `sf` (canonical form) does.
             let covers_field = item.parameters.iter().all(|(name, _)| name == "sf");
             if covers_field {
                 names.push(name.as_str());
@@ -87,6 +88,7 @@ pub(super) fn component(request: &Request<'_>, item: &Item) -> Option<String> {
     header_component(request.headers, name, item)
 }
 
+/// Returns the value of a derived component such as `@method` (RFC 9421, 2.2). `None`: it is unknown or invalid.
 fn derived_component(request: &Request<'_>, name: &str, item: &Item) -> Option<String> {
     let (path, query) = match request.target.split_once('?') {
         Some((path, query)) => (path, Some(query)),
@@ -134,6 +136,7 @@ fn query_param(query: &str, wanted: &str) -> Option<String> {
     values.next().is_none().then_some(value)
 }
 
+/// Decodes `+` and `%XX` in a part of a URL's query. An invalid escape stays as it is.
 fn form_decode(text: &str) -> Vec<u8> {
     let mut rest = text.as_bytes();
     let mut decoded = Vec::with_capacity(rest.len());
@@ -179,6 +182,8 @@ fn form_encode(bytes: &[u8]) -> String {
     text
 }
 
+/// Returns a header's value as it is signed (RFC 9421, 2.1). The parameters of `item` choose the form: `bs` for base64,
+/// `key` for one member of a dictionary, `sf` for the canonical form. `None`: it can't be computed.
 fn header_component(headers: &HeaderMap, name: &str, item: &Item) -> Option<String> {
     let is_lowercase = name.bytes().all(|byte| !byte.is_ascii_uppercase());
     if !is_lowercase || !headers.contains_key(name) {
@@ -190,7 +195,7 @@ fn header_component(headers: &HeaderMap, name: &str, item: &Item) -> Option<Stri
             .iter()
             .any(|(parameter, _)| parameter == name)
     };
-    // Trailers aren't read, and a request has no other request.
+    // `tr` selects a trailer, and trailers aren't read. `req` is only valid in the signature of a response.
     if has("tr") || has("req") {
         return None;
     }
@@ -229,7 +234,7 @@ fn header_component(headers: &HeaderMap, name: &str, item: &Item) -> Option<Stri
     if DICTIONARIES.contains(&name) {
         return fields::parse_dictionary(&text).map(|members| fields::dictionary_text(&members));
     }
-    // An item is a list of one, and is written alike.
+    // Any other header is parsed as a list. A single item has the same canonical form as a list of one.
     let members = fields::parse_list(&text)?;
     let members: Vec<_> = members.iter().map(Member::to_string).collect();
     Some(members.join(", "))
