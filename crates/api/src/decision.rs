@@ -54,7 +54,8 @@ pub struct DecisionSpec {
     pub dialect: u32,
 }
 
-/// Tells serde to leave out dialect 0, so that specs of earlier releases keep their digest.
+/// Tells serde to omit a `dialect` of 0, so that decision specs of earlier releases keep their digest. The dialect is
+/// the version of the rules by which severities and times in events are parsed.
 #[expect(
     clippy::trivially_copy_pass_by_ref,
     reason = "serde passes a reference"

@@ -126,6 +126,7 @@ const fn default_min_severity() -> Severity {
     Severity::Info
 }
 
+/// Returns the default of `every`: the shortest time between two messages to a chat.
 fn default_interval() -> String {
     "10s".to_owned()
 }

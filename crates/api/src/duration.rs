@@ -92,7 +92,7 @@ pub fn format(duration: Duration) -> String {
 
 /// Returns the seconds of a duration such as `1h30m`; `None` if the text is malformed.
 fn parse_seconds(text: &str) -> Option<u64> {
-    // Each unit with its seconds and its most digits, in the order in which the units must come.
+    // (unit, seconds per unit, maximum number of digits), in the order in which the units must appear.
     let units = [('h', 3_600, 4), ('m', 60, 5), ('s', 1, 6)];
     let mut unparsed = text;
     let mut total = 0_u64;

@@ -206,9 +206,9 @@ pub struct ObservationSpec {
 /// Returns the schema of `details`, which may have any form. The writer cuts them to
 /// [`super::limits::DETAILS_BYTES`], because a schema can't limit a size in bytes.
 ///
-/// `details` are immutable, but a real API server compares values without a schema loosely: it
-/// takes the new value for the old one when top-level keys are replaced by as many other keys. The
-/// conformance suite pins this, and no rule can prevent it, because rules can't see those keys.
+/// `details` are immutable, with one gap: kube-apiserver sees no change if an update replaces top-level keys by the
+/// same number of other keys. No CEL rule can prevent that, because rules can't see keys that have no schema. The
+/// conformance suite tests this behaviour.
 fn details(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object",

@@ -108,9 +108,8 @@ const SHARED_CLAIMS: [&str; 40] = [
     "workflow",
 ];
 
-/// Returns the token issuer, such as GitLab, whose tokens let anybody with an account there send events to the
-/// Ingestor's endpoint. This happens if `auth` accepts the issuer's tokens, but checks no field of a token that
-/// identifies the sender. `None`: there is no such issuer.
+/// Returns a public token issuer, such as GitLab, if anybody with an account there can send events to the Ingestor.
+/// That is so if a `jwt` entry of `auth` trusts the issuer, but checks no claim that identifies the sender.
 #[must_use]
 pub fn accepts_strangers_of(ingestor: &Ingestor) -> Option<&str> {
     let auth = &ingestor.spec.source.webhook.as_ref()?.auth;
@@ -145,6 +144,7 @@ pub fn owners<'a>(ingestors: impl IntoIterator<Item = &'a Ingestor>) -> Owners {
 }
 
 impl Owner {
+    /// Describes an Ingestor as a candidate for owning a webhook path; `None` if it has no UID or name.
     fn for_ingestor(ingestor: &Ingestor) -> Option<Self> {
         Some(Self {
             uid: ingestor.metadata.uid.clone()?,
@@ -160,8 +160,8 @@ impl Owner {
 }
 
 impl Claims {
-    /// Adds an Ingestor. If it becomes the owner of its webhook path, returns the UIDs of the other Ingestors that
-    /// use the path.
+    /// Registers an Ingestor as a candidate for its webhook path, which the oldest candidate owns. If it becomes the
+    /// owner, returns the UIDs of the other candidates.
     pub fn add(&mut self, ingestor: &Ingestor) -> Vec<String> {
         let (Some(path), Some(owner)) = (path_key(ingestor), Owner::for_ingestor(ingestor)) else {
             return Vec::new();
@@ -171,8 +171,8 @@ impl Claims {
         rivals_if_owner(claims, &owner)
     }
 
-    /// Removes an Ingestor, which must be the same as when it was added. If it owned its webhook path, returns the
-    /// UIDs of the other Ingestors that use the path.
+    /// Removes an Ingestor from the candidates for its webhook path. The Ingestor must be the same as when it was
+    /// added. If it owned the path, returns the UIDs of the other candidates.
     pub fn remove(&mut self, ingestor: &Ingestor) -> Vec<String> {
         let (Some(path), Some(owner)) = (path_key(ingestor), Owner::for_ingestor(ingestor)) else {
             return Vec::new();
@@ -200,7 +200,8 @@ fn path_key(ingestor: &Ingestor) -> Option<(String, String)> {
     path_of(ingestor).map(|(namespace, path)| (namespace.to_owned(), path.to_owned()))
 }
 
-/// Returns the UIDs of the other Ingestors that claim a path, if `claimant` owns it; else none.
+/// Returns the UIDs of the other Ingestors that want a webhook path, if `claimant` owns it; else an empty list. The
+/// owner is the first in `claims`, which is sorted by age.
 fn rivals_if_owner(claims: &BTreeSet<Owner>, claimant: &Owner) -> Vec<String> {
     if claims.first() != Some(claimant) {
         return Vec::new();

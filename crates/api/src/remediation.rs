@@ -125,14 +125,15 @@ pub struct ZenAgentRemediationSpec {
     pub event: Map<String, Value>,
 }
 
+/// Returns the schema of `spec.event`, the copy of an Observation's `spec`: an object with any fields.
 fn event(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object", "maxProperties": 64, "x-kubernetes-preserve-unknown-fields": true,
     })
 }
 
-/// Returns the CEL rule for the objects that remediations may not change: Secrets, since a remediation's status
-/// shows values, and this project's own kinds.
+/// Returns the CEL rule that forbids two kinds of targets for remediations: Zen Fabric's own kinds, and Secrets. A
+/// remediation's status shows the changed values, so it would leak a Secret.
 pub(super) fn allowed_target_rule() -> Value {
     rule(
         "!(self.apiVersion == 'v1' && self.kind == 'Secret') && !self.apiVersion.startsWith('zen.watcher.io/')",
@@ -206,6 +207,7 @@ pub struct Verify {
     pub within: String,
 }
 
+/// Returns the default time within which a remediation's `verify` expression must become true.
 fn default_within() -> String {
     "10m".to_owned()
 }

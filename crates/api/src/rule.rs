@@ -122,6 +122,7 @@ pub struct RemediationRuleSpec {
     pub per_hour: u32,
 }
 
+/// Returns how many remediations of a rule may start without an approval in an hour, by default.
 const fn default_per_hour() -> u32 {
     3
 }
@@ -151,6 +152,7 @@ pub struct RunJob {
     pub at_once: u32,
 }
 
+/// Returns how many unfinished Jobs a rule may have, by default.
 const fn default_at_once() -> u32 {
     10
 }

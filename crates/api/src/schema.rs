@@ -26,6 +26,7 @@ const TIMESTAMP: &str = r"^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9
 /// Maximum length of a time's text, in characters: that of the longest text that the pattern [`TIMESTAMP`] matches.
 const TIMESTAMP_LENGTH: usize = 35;
 
+/// Returns an entry for `x-kubernetes-validations`: a CEL expression, and the message for its failure.
 pub(super) fn rule(expression: &str, message: &str) -> Value {
     json!({ "rule": expression, "message": message })
 }

@@ -189,6 +189,7 @@ fn bucket_count_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "integer", "enum": [1024] })
 }
 
+/// Returns the schema of a core's buckets: a map from the `ShardMap` version that assigned them to a set like `0-3,9`.
 fn epochs(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",

@@ -49,13 +49,15 @@ pub struct Unusable {
 /// gateway, whatever limits its flags set.
 #[must_use]
 pub fn complaints(annotations: &BTreeMap<String, String>) -> Vec<Unusable> {
-    // A burst alone is right where the flags have a rate.
-    let rate = rate(1, 0);
+    // Assume some default rate: a burst annotation alone is valid if a gateway's flags set the rate.
+    let (requests_per_second, burst) = (1, 0);
+    let rate = rate(requests_per_second, burst);
     let defaults = Allowance {
         rate,
         ..Allowance::default()
     };
-    defaults.with(annotations).1
+    let (_limits, invalid) = defaults.with(annotations);
+    invalid
 }
 
 /// Returns a rate limit; a burst of 0 stands for twice `requests_per_second`. A rate of 0 gives `None`: no limit.
@@ -84,6 +86,7 @@ impl Allowance {
             parsed.map_err(|why| reject(annotation, why)).ok()
         };
         if let Some(per_second) = number(RATE, MOST.requests_per_second) {
+            // A burst of 0 stands for twice the rate.
             self.rate = rate(per_second, 0);
         }
         match (number(BURST, MOST.burst), &mut self.rate) {

@@ -48,7 +48,7 @@ pub(super) fn kinds() -> Vec<Kind> {
 }
 
 /// Returns the `OpenAPI` schema of a built-in kind, with the descriptions that `kubectl explain`
-/// shows. It is made on demand, because it is large and few ask for it.
+/// shows. It is generated on demand, because it is large and rarely requested.
 pub(super) fn raw_schema(built_in: BuiltIn) -> Value {
     BUILT_IN_KINDS
         .iter()
@@ -71,6 +71,7 @@ impl BuiltInKind {
         }
     }
 
+    /// Builds the full description of this kind, from which the API serves it.
     fn kind(&self) -> Kind {
         let has_status = matches!(self.built_in, BuiltIn::Namespace | BuiltIn::Definition);
         let is_cluster_scoped = matches!(
@@ -80,7 +81,7 @@ impl BuiltInKind {
                 | BuiltIn::ClusterRole
                 | BuiltIn::ClusterRoleBinding
         );
-        // The Events of both groups are stored together.
+        // The store keeps objects under this name. Events of the core group and of `events.k8s.io` share one name.
         let resource = if self.built_in == BuiltIn::Event || self.group.is_empty() {
             self.plural.to_owned()
         } else {
@@ -113,6 +114,7 @@ impl BuiltInKind {
     }
 }
 
+/// Generates the `OpenAPI` v3 schema of a Rust type, with subschemas inlined.
 fn generate_schema<T: JsonSchema>() -> Value {
     let mut generator = SchemaSettings::openapi3()
         .with(|settings| {
@@ -175,11 +177,13 @@ fn path_column(name: &str, path: &str) -> Column {
     )
 }
 
+/// Hides a column unless the user asks for `-o wide`.
 fn wide_only(mut column: Column) -> Column {
     column.priority = 1;
     column
 }
 
+/// Returns a column that shows the total number of entries in the maps or lists at `paths`.
 fn count_column(name: &str, paths: &[&str]) -> Column {
     let paths = paths
         .iter()

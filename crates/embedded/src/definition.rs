@@ -107,7 +107,7 @@ pub(super) fn resource_name(definition: &Value) -> Option<Arc<str>> {
     Some(format!("{plural}.{group}").into())
 }
 
-/// Derives the kinds that a CRD defines, one for each version.
+/// Derives the kinds that a CRD defines, one for each served version. `epoch` identifies this state of the CRD.
 ///
 /// # Errors
 /// The CRD is invalid. Each error has the path of a wrong field.
@@ -216,7 +216,8 @@ fn check_approval(definition: &Value, group: &str) -> Option<FieldError> {
     })
 }
 
-/// Derives the kind that one version in a CRD's `spec` defines. `path` is the version's place in the CRD.
+/// Derives the kind that one version in a CRD's `spec` defines. `path` is the version's field path, for errors. `epoch`
+/// identifies this state of the CRD. `shelf` is the name under which the store keeps the objects.
 fn version_kind(
     spec: &Value,
     version: &Value,
@@ -274,8 +275,9 @@ fn deprecation_warning(spec: &Value, version: &Value) -> Option<String> {
     Some(format!("{group}/{name} {kind} is deprecated{advice}"))
 }
 
+/// Parses the `openAPIV3Schema` of one version of a CRD. `path` is the version's field path, for errors.
 fn version_schema(spec: &Value, version: &Value, path: &str) -> Result<Schema, Vec<FieldError>> {
-    // A real server reports faults of a schema that all versions share under its path in v1beta1.
+    // If all versions share one schema, kube-apiserver reports its errors under the old v1beta1 path.
     let has_same_schema = |other: &Value| other.get("schema") == version.get("schema");
     let path = if spec.items("versions").iter().all(has_same_schema) {
         "spec.validation.openAPIV3Schema".to_owned()
@@ -318,6 +320,7 @@ fn columns(version: &Value, path: &str) -> Result<Vec<Column>, Vec<FieldError>> 
     Ok(columns)
 }
 
+/// Reads the `selectableFields` of one version of a CRD: the paths that field selectors may use.
 fn selectable_fields(
     version: &Value,
     schema: &Schema,

@@ -27,6 +27,7 @@ pub(super) fn version() -> Value {
     })
 }
 
+/// Returns the discovery document for a request to `/api`, `/apis` or a group or version below them.
 pub(super) fn document(registry: &Registry, request: &Discovery) -> Result<Value, Refusal> {
     match request {
         Discovery::Core => Ok(json!({
@@ -94,6 +95,7 @@ fn group_document(name: &str, versions: &[&str]) -> Value {
     json!({"name": name, "versions": versions, "preferredVersion": versions.first()})
 }
 
+/// Returns the verbs that a kind supports: all of them, except that namespaces have no `deletecollection`.
 fn verbs(kind: &Kind) -> Vec<&'static str> {
     let all = "create delete deletecollection get list patch update watch".split(' ');
     all.filter(|verb| !(kind.is(BuiltIn::Namespace) && *verb == "deletecollection"))
@@ -148,6 +150,7 @@ fn resource_list(registry: &Registry, group: &str, version: &str) -> Result<Valu
     }))
 }
 
+/// Builds the aggregated discovery document: of the core group (`/api`), or of all named groups (`/apis`).
 fn aggregated_document(registry: &Registry, core: bool) -> Value {
     let groups = if core {
         BTreeMap::from([("", vec!["v1"])])

@@ -121,8 +121,8 @@ impl On {
 }
 
 impl Faults {
-    /// Makes the next `count` requests that `on` matches fail in the way of `fault`. If several plans match a
-    /// request, the oldest one applies.
+    /// Injects `fault` into the next `count` API requests that the filter `on` matches. If several planned faults match
+    /// a request, the oldest one applies.
     pub fn plan(&self, count: usize, on: On, fault: Fault) {
         if count == 0 {
             return;

@@ -60,6 +60,7 @@ impl JsonPath {
 }
 
 impl Step {
+    /// Returns the children of `value` that this step of a `JSONPath` selects.
     fn apply<'v>(&self, value: &'v Value) -> Vec<&'v Value> {
         let items = value.as_array().map_or(&[][..], Vec::as_slice);
         match self {
@@ -90,6 +91,7 @@ impl Step {
     }
 }
 
+/// Parses a `JSONPath` such as `.spec.items[0].name` into its steps.
 fn parse_steps(text: &str) -> Result<Vec<Step>, &'static str> {
     let mut steps = Vec::new();
     let mut rest = text;
@@ -102,6 +104,7 @@ fn parse_steps(text: &str) -> Result<Vec<Step>, &'static str> {
         }
         let (name, tail) = split_field(rest.strip_prefix('.').unwrap_or(rest));
         match name.as_str() {
+            // A dot without a name is allowed before a bracket, and as the whole path.
             "" if tail.starts_with('[') || (tail.is_empty() && steps.is_empty()) => {}
             "" => return Err("an empty field name"),
             "*" => steps.push(Step::All),
@@ -126,8 +129,8 @@ fn split_field(text: &str) -> (String, &str) {
     (name, "")
 }
 
-/// Splits the text behind an opening bracket of a `JSONPath` at the closing one, and returns the parts before and
-/// behind it.
+/// Splits the text after a `[` of a `JSONPath` at the matching `]`. Returns what is inside the brackets, and the rest.
+/// Brackets within quotes don't count.
 fn split_bracket(text: &str) -> Result<(&str, &str), &'static str> {
     let mut quote = None;
     let mut depth = 0_u32;
@@ -147,6 +150,7 @@ fn split_bracket(text: &str) -> Result<(&str, &str), &'static str> {
     Err("a bracket that is not closed")
 }
 
+/// Parses the text between the brackets of a `JSONPath`: `*`, a quoted field, an index, or a filter `?(@.a=='b')`.
 fn parse_bracketed(inside: &str) -> Result<Step, &'static str> {
     let inside = inside.trim();
     if inside == "*" {

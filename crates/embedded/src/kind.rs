@@ -171,7 +171,7 @@ impl Kind {
         self.traits == Traits::Custom
     }
 
-    /// Returns whether this is the given built-in kind.
+    /// Returns whether this is the given built-in kind. `traits` says whether a kind is built in or defined by a CRD.
     #[must_use]
     pub fn is(&self, built_in: BuiltIn) -> bool {
         self.traits == Traits::BuiltIn(built_in)

@@ -194,6 +194,7 @@ fn request_time(clock: &dyn Clock) -> At {
 fn start_in_memory(clock: Arc<dyn Clock>, entropy: Entropy, tasks: &Tasks) -> Handle {
     let mut store = Store::new(Limits::default());
     store.prepare(&request_time(&*clock));
+    // There is no disk to write these changes to.
     drop(store.take_changes());
     store.opened(&request_time(&*clock), store.revision());
     Handle {
@@ -202,7 +203,8 @@ fn start_in_memory(clock: Arc<dyn Clock>, entropy: Entropy, tasks: &Tasks) -> Ha
     }
 }
 
-/// Starts an API server with an object store that was read from disk.
+/// Starts an API server with an object store that was read from `log_file`. `revision` is the last `resourceVersion` in
+/// that file.
 fn start_with_log(
     mut store: Store,
     (mut log_file, revision): (log::LogFile, u64),

@@ -5,10 +5,10 @@
 //! to a multiple of its live content, a new file is begun with a snapshot, and a rename puts it in
 //! place of the old one. A crash at any moment leaves one whole file.
 //!
-//! A record consists of its length, a CRC-32C of what follows, and the change. Before each batch
-//! stands a mark, which is written when everything before it is durable. Recovery reads up to the
-//! first record that is not whole and cuts off the rest: an unsynced tail, which no client was told
-//! of. But if a mark follows, the rest is no such tail but damage, and the file is left as it is.
+//! A record consists of its length, a CRC-32C of what follows, and the change. Each batch begins
+//! with a sync marker, which is written when everything before it is durable. Recovery reads up to the
+//! first incomplete record and cuts off the rest: an unsynced tail, which no client has seen.
+//! If a sync marker follows that record, the file is damaged, and is left as it is.
 
 mod error;
 mod record;
@@ -154,8 +154,8 @@ impl LogFile {
             bytes.get(..intact_len).unwrap_or_default()
         };
         let size = byte_count(intact);
-        // The last writes may not be on disk: if a sync failed, the system takes the pages for
-        // clean, and the next sync writes nothing. So write them again.
+        // After a failed fsync, the kernel marks the pages as clean although they may not be on disk, and
+        // the next fsync skips them. So write the tail of the file again.
         let rewrite_from = intact.len().saturating_sub(2 * MAX_PENDING);
         let maybe_unsynced = intact.get(rewrite_from..).unwrap_or_default();
         file.write_at(size - byte_count(maybe_unsynced), maybe_unsynced)
@@ -184,8 +184,8 @@ impl LogFile {
             .map_err(|source| Error::disk("write", &self.folder.join(FILE_NAME), source))
     }
 
-    /// Writes a batch of encoded changes to the end of the file and syncs it to disk. The first bytes of `buffer`
-    /// are free: they get a mark, which says how many bytes of the file were safely on disk before.
+    /// Writes a batch of encoded changes to the end of the file and syncs it to disk. The first bytes of `buffer` are
+    /// reserved for a sync marker, which records that the file was durable up to its previous size.
     fn append(&mut self, buffer: &mut [u8]) -> io::Result<()> {
         if let Some(room) = buffer.first_chunk_mut() {
             *room = mark(self.size);
@@ -201,6 +201,7 @@ impl LogFile {
         Ok(())
     }
 
+    /// Returns whether a test has asked for this deliberate bug, to prove that the crash test finds it.
     #[cfg(feature = "testing")]
     fn has_mistake(&self, mistake: Mistake) -> bool {
         self.settings.mistake == Some(mistake)
@@ -250,7 +251,8 @@ impl LogFile {
                 buffer.clear();
             }
         }
-        // The file takes the old one's place only once it is durable, so this mark may say so now.
+        // A sync marker declares everything before it durable. That holds here, because the file is synced before
+        // it replaces the old one.
         let end = mark(size + byte_count(&buffer));
         buffer.extend_from_slice(&end);
         file.write_at(size, &buffer)?;
@@ -330,7 +332,7 @@ impl Log {
         {
             tracing::error!("the thread of the object log panicked");
         }
-        // Those who wait for a version that will never be written must be told.
+        // Record a failure, so that requests don't wait for a write that will never happen.
         let mut pending = self.pending.lock();
         pending.failure.get_or_insert_with(|| STOPPING.into());
     }
@@ -375,8 +377,8 @@ impl Log {
         }
     }
 
-    /// Waits for changes of objects to write to disk, and takes them out of the queue. Returns `None` when the
-    /// queue is empty and the server stops.
+    /// Waits for queued changes and takes them. Returns their encoded bytes, their newest `resourceVersion`, and the
+    /// watches to wake. Returns `None` when the queue is empty and the server stops.
     fn take_batch(&self) -> Option<(Vec<u8>, u64, Vec<Wakeup>)> {
         let mut pending = self.pending.lock();
         loop {
@@ -400,8 +402,7 @@ impl Log {
             return Ok(true);
         };
         let (revision, objects, (mut queued, wakeups)) = api.snapshot(|| {
-            // The store is locked here, so nothing is being added, and what is queued
-            // is in the snapshot.
+            // Empty the queue while the store is locked: the snapshot then contains all queued changes.
             let mut pending = self.pending.lock();
             let queued = std::mem::take(&mut pending.buffer);
             (queued, std::mem::take(&mut pending.wakeups))

@@ -118,7 +118,7 @@ pub(super) fn normalize(kind: &Kind, object: &mut Value) -> Result<Vec<String>, 
     Ok(unknown)
 }
 
-/// Returns the faults of an object's metadata. `old` is the object that an update replaces.
+/// Returns the validation errors of an object's metadata. `old` is the object that an update replaces.
 pub(super) fn check(kind: &Kind, object: &Value, old: Option<&Value>) -> Vec<FieldError> {
     let mut errors = Vec::new();
     let name = text(object, "name");

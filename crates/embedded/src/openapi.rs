@@ -42,6 +42,7 @@ pub(super) fn document(store: &Store, request: &OpenApi) -> Result<Bytes, Refusa
     Ok(Bytes::from(document.to_string()))
 }
 
+/// Returns the answer to `/openapi/v3`: the URL of the document of each API group and version.
 fn index(store: &Store) -> Value {
     let mut paths = Map::new();
     for kind in store.registry().iter() {

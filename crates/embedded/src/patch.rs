@@ -171,6 +171,7 @@ fn merge_field(
         }
         return Ok(());
     }
+    // Other directives, such as `$patch`, are not fields of the object.
     if name.starts_with('$') {
         return Ok(());
     }

@@ -189,6 +189,7 @@ fn fields_of(api_version: &str, kind: &str) -> Option<Fields> {
 /// Converts a request's body from protobuf to JSON. Returns `None` if it is broken, or of a kind that can't be
 /// read.
 pub(super) fn decode(body: &[u8]) -> Option<Value> {
+    // The body is a `runtime.Unknown`: field 1 is the `TypeMeta`, and field 2 the encoded object.
     let mut rest = body.strip_prefix(MAGIC)?;
     let (mut api_version, mut kind, mut raw) = (String::new(), String::new(), &[][..]);
     while !rest.is_empty() {
@@ -233,7 +234,7 @@ fn decode_message(fields: Fields, mut rest: &[u8], depth: usize) -> Option<Map<S
 }
 
 /// Adds a field of a protobuf message to its JSON object. Empty texts and messages are left out, because Go writes
-/// them for absent fields.
+/// them for absent fields. Returns `None` if the value is malformed or has the wrong wire type.
 fn add_field(
     map: &mut Map<String, Value>,
     name: &str,
@@ -280,6 +281,7 @@ fn add_field(
     Some(())
 }
 
+/// Appends `value` to the list in the field `name`, which is created if needed. `None`: the field is not a list.
 fn push_item(map: &mut Map<String, Value>, name: &str, value: Value) -> Option<()> {
     map.entry(name)
         .or_insert_with(|| json!([]))
@@ -288,6 +290,7 @@ fn push_item(map: &mut Map<String, Value>, name: &str, value: Value) -> Option<(
     Some(())
 }
 
+/// Inserts an entry into the object in the field `name`, which is created if needed. `None`: it is not an object.
 fn put_entry(map: &mut Map<String, Value>, name: &str, key: String, value: Value) -> Option<()> {
     map.entry(name)
         .or_insert_with(|| json!({}))
@@ -296,6 +299,7 @@ fn put_entry(map: &mut Map<String, Value>, name: &str, key: String, value: Value
     Some(())
 }
 
+/// Decodes one entry of a protobuf map: field 1 is the key, and field 2 the value.
 fn decode_map_entry(mut rest: &[u8]) -> Option<(String, &[u8])> {
     let (mut key, mut value) = (String::new(), &[][..]);
     while !rest.is_empty() {
@@ -308,7 +312,7 @@ fn decode_map_entry(mut rest: &[u8]) -> Option<(String, &[u8])> {
     Some((key, value))
 }
 
-/// Formats seconds and nanoseconds since the epoch as RFC 3339.
+/// Converts a protobuf timestamp to RFC 3339. Field 1 has the seconds since 1970, and field 2 the nanoseconds.
 fn decode_time(mut rest: &[u8]) -> Option<String> {
     let (mut seconds, mut nanos) = (0, 0);
     while !rest.is_empty() {
@@ -329,6 +333,7 @@ fn decode_time(mut rest: &[u8]) -> Option<String> {
 /// Reads the next field of a protobuf message, and returns its number and value. `None`: the message is broken.
 fn take_field<'b>(rest: &mut &'b [u8]) -> Option<(u64, WireValue<'b>)> {
     let tag = take_varint(rest)?;
+    // The low three bits are the wire type: 0 is a varint, 1 has 64 bits, 2 has a length prefix, 5 has 32 bits.
     let wire = match tag & 7 {
         0 => WireValue::Number(take_varint(rest)?),
         1 => WireValue::Bytes(take_bytes(rest, 8)?),

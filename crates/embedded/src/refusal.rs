@@ -151,8 +151,8 @@ impl Refusal {
         Self::invalid_as(&qualified, &kind.group, &kind.kind, name, errors)
     }
 
-    /// Creates a 422 as [`Refusal::invalid`] does, for an object whose kind is known only by the name in the
-    /// request: the server may not have such a kind.
+    /// Creates a 422 as [`Refusal::invalid`] does, but from plain names, because the server may not serve the kind that
+    /// a request names. `qualified_kind` is `Kind.group`.
     #[must_use]
     pub fn invalid_as(
         qualified: &str,
@@ -194,10 +194,11 @@ impl Refusal {
     /// Creates a 404: the objects of a kind don't have this subresource.
     #[must_use]
     pub fn no_part(kind: &Kind, name: &str) -> Self {
-        Self::no_resource("").about(&kind.group, &kind.plural, name)
+        let core_group = "";
+        Self::no_resource(core_group).about(&kind.group, &kind.plural, name)
     }
 
-    /// Returns the error answer as plain text, or `None` if it is a `Status`.
+    /// Returns the plain-text body of the 404 for an unknown path. `None`: the refusal is sent as a `Status` object.
     #[must_use]
     pub fn page(&self) -> Option<String> {
         (self.code == 404 && self.message == NO_PAGE).then(|| format!("{NO_PAGE}\n"))

@@ -37,7 +37,7 @@ impl Registry {
         self.epoch
     }
 
-    /// Replaces the kinds that a CRD defines, in all versions.
+    /// Replaces all served versions of the custom resource `plural.group` by `kinds`. A kind's `shelf` is that name.
     pub(super) fn replace(&mut self, resource: &str, kinds: Vec<Kind>) {
         self.kinds
             .retain(|_, kind| &*kind.shelf != resource || !kind.is_custom());
@@ -52,7 +52,7 @@ impl Registry {
         self.kinds.get(&[group, version, plural].map(str::to_owned))
     }
 
-    /// Returns any version of the resource `plural.group`.
+    /// Returns any served version of the resource `plural.group`. A kind's `shelf` is that name.
     pub(super) fn by_resource(&self, resource: &str) -> Option<&Arc<Kind>> {
         self.iter().find(|kind| &*kind.shelf == resource)
     }
@@ -74,7 +74,7 @@ impl Registry {
     pub(super) fn resources(&self) -> Vec<Arc<Kind>> {
         let mut seen = BTreeMap::new();
         for kind in self.iter() {
-            // Events are served in two groups but share a shelf; either kind will do.
+            // `shelf` is the resource's name in the store. The two Event kinds share it, so either will do.
             seen.entry(Arc::clone(&kind.shelf))
                 .or_insert_with(|| Arc::clone(kind));
         }

@@ -151,16 +151,12 @@ impl Schema {
         }
     }
 
-    /// Reads the schema of a built-in kind, which a generator made from the published types. It can't have errors
-    /// that must be refused, and not all of its nodes name their type.
+    /// Parses the generated schema of a built-in kind. Errors are ignored, and nodes may omit their `type`.
     #[must_use]
     pub(super) fn parse_generated(raw: &Value) -> Self {
-        parse::node(
-            raw,
-            "",
-            NodePosition::root(Strictness::Loose),
-            &mut Vec::new(),
-        )
+        let mut ignored_errors = Vec::new();
+        let position = NodePosition::root(Strictness::Loose);
+        parse::node(raw, "", position, &mut ignored_errors)
     }
 
     /// Returns the schema of the field `name`, if this schema declares the field.

@@ -119,7 +119,7 @@ fn field_rule(kind: &Kind, term: &str) -> Result<FieldRule, Refusal> {
     })
 }
 
-/// Returns the path of the field that a field selector names, or `None` if the kind can't be selected by that
+/// Returns the path in the object for a field selector's left side, `label`. `None`: the kind can't be selected by that
 /// field.
 fn field_path(kind: &Kind, label: &str) -> Option<JsonPath> {
     if matches!(label, "metadata.name" | "metadata.namespace") {
@@ -183,7 +183,7 @@ fn split_escaped(text: &str) -> Vec<String> {
 /// Returns why an API server can't parse a label selector, or `None` if it can.
 #[must_use]
 pub fn unreadable(labels: &str) -> Option<String> {
-    // Other servers also compare numbers.
+    // Real API servers accept the operators `<` and `>`, which this parser lacks, so such selectors pass.
     let compares_numbers = labels.contains(['<', '>']);
     label_rules(labels).err().filter(|_| !compares_numbers)
 }
@@ -196,6 +196,7 @@ fn label_rules(text: &str) -> Result<Vec<LabelRule>, String> {
         .collect()
 }
 
+/// Splits a label selector into its terms: at commas, except those within `in (a,b)`.
 fn split_outside_parens(text: &str) -> Vec<&str> {
     let mut depth = 0_i32;
     text.split(|char| {

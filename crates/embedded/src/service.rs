@@ -258,14 +258,13 @@ impl Api {
             self.commit(&changes, revision)?;
             (kind, answer, revision)
         };
-        // Wait for reads and refusals, too: they may show a change that a crash
-        // could still take back.
+        // Reads and refusals wait too, because they may reveal another request's change that isn't on disk yet.
         self.wait_durable(revision).await?;
         Ok(render::answer(&kind, &answer?, form, at.now))
     }
 
-    /// Queues changes of objects to be written to disk. The caller holds the store's lock, so that they arrive in
-    /// order.
+    /// Queues changes of objects to be written to disk. Without a disk, clients see them at once. The caller holds the
+    /// store's lock, so that the changes stay in order.
     fn commit(&self, changes: &[ObjectChange], revision: u64) -> Result<(), Refusal> {
         if let Some(log) = &self.log {
             return log.append(changes).map_err(|why| not_durable(&why));
@@ -274,8 +273,8 @@ impl Api {
         Ok(())
     }
 
-    /// Shows clients all changes up to the `resourceVersion` `revision`, and wakes the watches and requests that
-    /// wait for it.
+    /// Makes all changes up to the `resourceVersion` `revision` visible to clients, and wakes the watches and requests
+    /// that wait for them.
     pub(super) fn publish(&self, revision: u64, wakeups: &[Wakeup]) {
         self.durable_revision.fetch_max(revision, Ordering::AcqRel);
         if wakeups.is_empty() {

@@ -99,8 +99,8 @@ pub(super) struct Wakeup {
 }
 
 impl ObjectChange {
-    /// Returns the watches to wake for this change. A change of a CRD also wakes the watches of the kind that it
-    /// defines.
+    /// Returns the watches to wake for this change: those of the resource (`shelf`) that select the object, or all of
+    /// them if `for_all` is set. A change of a CRD also wakes all watches of the resource that it defines.
     pub(super) fn wakeups(&self) -> impl Iterator<Item = Wakeup> {
         let defined_resource = (&*self.shelf == DEFINITIONS).then(|| Wakeup {
             resource: Arc::from(&*self.key),
@@ -177,7 +177,7 @@ impl Store {
         &self.registry
     }
 
-    /// Returns the schema of a custom kind as its CRD has it, with all descriptions.
+    /// Returns the schema of a custom kind as its CRD has it, with all descriptions. `kind.shelf` is the CRD's name.
     #[must_use]
     pub fn raw_schema(&self, kind: &Kind) -> Option<Value> {
         let definition = self.stored_definition(&kind.shelf)?;
@@ -264,6 +264,7 @@ impl Store {
         collection.flat_map(move |objects| objects.range(prefix, ""))
     }
 
+    /// Returns the stored object with this key, `namespace/name`. `kind.shelf` is the resource's name in the store.
     fn stored(&self, kind: &Kind, key: &str) -> Option<&Stored> {
         self.collections.get(&kind.shelf)?.get(key)
     }
@@ -282,8 +283,8 @@ impl Store {
     /// Stores an object, which must be in its storage version, and returns it as stored.
     fn put(&mut self, kind: &Kind, key: &str, mut object: Value) -> Bytes {
         let bytes = self.next_version(&mut object);
-        // Epoch 0 makes the object be pruned and defaulted again when it is read, because it was
-        // checked against the schema of another version.
+        // The epoch identifies the state of the CRD that validated the object. A write in another API version was
+        // validated by another schema, so it gets 0: reads then prune and default the object again.
         let epoch = if kind.version == kind.storage_version {
             kind.epoch
         } else {
@@ -293,8 +294,9 @@ impl Store {
             bytes: bytes.clone(),
             epoch,
         };
-        let is_redefined = &*kind.shelf == DEFINITIONS && self.is_redefined(key, &object);
-        self.record(&kind.shelf, key, stored, false);
+        let (resource, is_removed) = (&kind.shelf, false);
+        let is_redefined = &**resource == DEFINITIONS && self.is_redefined(key, &object);
+        self.record(resource, key, stored, is_removed);
         if is_redefined {
             self.define(&object);
         }
@@ -308,8 +310,10 @@ impl Store {
             bytes: bytes.clone(),
             epoch: kind.epoch,
         };
-        self.record(&kind.shelf, key, stored, true);
-        if &*kind.shelf == DEFINITIONS {
+        let (resource, is_removed) = (&kind.shelf, true);
+        self.record(resource, key, stored, is_removed);
+        if &**resource == DEFINITIONS {
+            // Stop serving the kinds that this CRD defined.
             self.registry.replace(key, Vec::new());
         }
         bytes
@@ -341,7 +345,7 @@ impl Store {
         differs("/spec") || differs("/status/conditions")
     }
 
-    /// Serves the kinds of a CRD once the CRD is established.
+    /// Registers the kinds that a CRD defines, so that they are served. If the CRD is not `Established`, none are.
     fn define(&mut self, object: &Value) {
         let Some(resource) = definition::resource_name(object) else {
             return;
@@ -386,7 +390,8 @@ fn decode(bytes: &Bytes) -> Value {
     serde_json::from_slice(bytes).unwrap_or_default()
 }
 
-/// Returns a stored object in its storage version, pruned and defaulted by the current schema.
+/// Returns a stored object in its storage version. If the CRD has changed since the write (the epochs differ), the
+/// object is pruned and defaulted by the current schema.
 fn decode_stored(kind: &Kind, stored: &Stored) -> Value {
     let mut object = decode(&stored.bytes);
     if kind.is_custom() && kind.epoch != stored.epoch {
@@ -409,7 +414,8 @@ fn decode_for_client(kind: &Kind, stored: &Stored) -> Value {
     object
 }
 
-/// Returns whether the given version of a kind shows a stored object exactly as it is stored.
+/// Returns whether the stored bytes can be sent without conversion. This needs the storage version, and a CRD that is
+/// unchanged since the write (same epoch). Events of `events.k8s.io` are always converted from the core group's form.
 fn is_served_as_stored(kind: &Kind, stored: &Stored) -> bool {
     let is_same_schema = kind.epoch == stored.epoch && kind.version == kind.storage_version;
     is_same_schema && !kind.is(BuiltIn::Event)

@@ -17,7 +17,8 @@ use base::Millis;
 pub(super) fn for_page(kind: &Kind, page: &Page, row_content: RowContent, now: Millis) -> Bytes {
     let to_row = |object| row(kind, object, row_content, now);
     let rows: Vec<Value> = page.items.iter().map(to_row).collect();
-    table(kind, &list_metadata(page), &rows, true)
+    let with_columns = true;
+    table(kind, &list_metadata(page), &rows, with_columns)
 }
 
 /// Returns one change of a watched object as a table of one row, for `kubectl get --watch`. Only the first table of
@@ -100,7 +101,7 @@ fn cell(column: &Column, object: &Value, now: Millis) -> Value {
         ColumnSource::Reference(path) => {
             let reference = path.first(object).unwrap_or(&Value::Null);
             let (kind, name) = (reference.text("kind"), reference.text("name"));
-            // The object of an event is shown in lower case, as kubectl accepts it back.
+            // The column `Object` of Events has the kind in lower case, such as `pod/web`.
             if column.name == "Object" {
                 json!(format!("{}/{name}", kind.to_lowercase()))
             } else {

@@ -100,6 +100,8 @@ impl Identity {
         })
     }
 
+    /// Generates a self-signed CA, a server certificate for localhost, and a random bearer token. Nothing is written:
+    /// `folder` is kept only for error messages.
     fn make(folder: PathBuf) -> Result<Self, Error> {
         let mut authority = CertificateParams::default();
         authority

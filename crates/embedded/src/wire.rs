@@ -170,6 +170,7 @@ fn parse_open_api(parts: &[&str], headers: &HeaderMap) -> Result<OpenApi, Refusa
     }
 }
 
+/// Returns the discovery document that the segments of a URL path ask for; `None` if it is no discovery path.
 fn parse_discovery(parts: &[&str], headers: &HeaderMap) -> Option<Discovery> {
     let aggregated = accepted_types(headers).any(|media_type| {
         media_type.contains("as=APIGroupDiscoveryList")
@@ -332,11 +333,13 @@ fn parse_dry_run(query: &Query, options_kind: &str) -> Result<bool, Refusal> {
     }
 }
 
+/// Parses the `DeleteOptions` of a request: preconditions from the body, and `dryRun` from the body or the query.
 fn parse_delete(query: &Query, headers: &HeaderMap, body: &[u8]) -> Result<Delete, Refusal> {
     let options: Value = if body.is_empty() {
         Value::Null
     } else {
-        parse_body(headers, body)?.0
+        let (options, _repeated_fields) = parse_body(headers, body)?;
+        options
     };
     let text = |pointer: &str| options.pointer(pointer)?.as_str().map(str::to_owned);
     let dry_run_in_body = options.items("dryRun").iter().any(|mode| mode == "All");

@@ -46,6 +46,7 @@ pub struct Field {
     pub default: Option<String>,
 }
 
+/// Returns the schema of a field's `map` in `normalize`, which replaces results of its expression by other values.
 fn replacements_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object",

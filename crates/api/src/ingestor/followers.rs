@@ -60,12 +60,11 @@ impl Follower {
         })
     }
 
-    /// Returns a sort key by which the Ingestors that need attention come first: those that have been behind the
-    /// cluster for longest, and then those that missed changes last. All times have the same format, so that their
-    /// texts sort like the times.
+    /// Returns a sort key that puts the Ingestors that need attention first: those that lag for longest, then those
+    /// that missed changes most recently, then the busiest. The timestamps share one format, so they sort as strings.
     fn urgency_key(&self) -> impl Ord + use<> {
         let behind_since = self.behind_since.clone();
-        // A gap of replaced versions doesn't count: the newest version of each object was told.
+        // Ignore a gap that skipped only intermediate versions: each object's newest version became an event.
         let gap = self.last_gap.as_ref();
         let gap = gap.filter(|gap| gap.missed != Missed::Replaced);
         let gap_end = gap.map(|gap| gap.until.clone());

@@ -62,6 +62,7 @@ pub enum Initial {
     Emit,
 }
 
+/// Returns the schema of an API group's name: a DNS subdomain, or empty for the core group.
 fn group(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "string",

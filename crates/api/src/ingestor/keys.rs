@@ -214,6 +214,7 @@ pub struct HttpSignatureAuth {
     pub tag: Option<String>,
 }
 
+/// Returns the parts of a request that an HTTP message signature (RFC 9421) must cover by default.
 fn default_components() -> Vec<String> {
     ["@method", "@target-uri"].map(str::to_owned).to_vec()
 }

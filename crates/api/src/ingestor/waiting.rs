@@ -57,7 +57,7 @@ pub fn missing<'a>(statuses: impl IntoIterator<Item = &'a IngestorStatus>) -> Ve
                 events: 0,
             });
         missing.events = missing.events.saturating_add(waiting.events);
-        // Times of one form: their order as texts is their order.
+        // Keep the earliest time. The timestamps share one format, so they compare as strings.
         if *since < missing.since {
             missing.since.clone_from(since);
         }

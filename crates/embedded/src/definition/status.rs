@@ -50,7 +50,7 @@ pub(crate) fn set_terminating(definition: &mut Value, now: &str) {
     }
 }
 
-/// Sets a condition in a CRD's status. Its `lastTransitionTime` stays unless it changes between true and false.
+/// Sets a condition in a CRD's status. Its `lastTransitionTime` is updated only if its `state` changes.
 fn set_condition(
     status: &mut Value,
     type_: &str,
@@ -81,7 +81,8 @@ pub(crate) fn is_established(definition: &Value) -> bool {
     find_condition(definition.field("status"), "Established", "True").is_some()
 }
 
-/// Returns the first name of this CRD that another resource of the group uses already.
+/// Returns the first name of this CRD that another resource of the group uses already. A kind's `shelf` is its resource
+/// name, `plural.group`.
 pub(crate) fn conflicting_name(definition: &Value, registry: &Registry) -> Option<String> {
     let spec = definition.field("spec");
     let (resource, names) = (resource_name(definition)?, spec.field("names"));

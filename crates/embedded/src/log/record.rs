@@ -24,8 +24,8 @@ const MARK: [u8; 4] = [0xff; 4];
 /// Length in bytes of a [`mark`]: [`MARK`], an offset and a checksum.
 pub(super) const MARK_LENGTH: usize = 16;
 
-/// Returns the mark to write before a batch of records. It says that everything in the object log before
-/// `offset` was durable when the batch was written.
+/// Returns the sync marker to write before a batch of records. It records that the object log was durable up to
+/// `offset` when the batch was written.
 pub(super) fn mark(offset: u64) -> [u8; MARK_LENGTH] {
     let mut mark = [0; MARK_LENGTH];
     let checksum = crc32c::crc32c(&offset.to_le_bytes()).to_le_bytes();
@@ -36,6 +36,7 @@ pub(super) fn mark(offset: u64) -> [u8; MARK_LENGTH] {
     mark
 }
 
+/// Returns whether `bytes`, which are at `offset` in the file, begin with the sync marker for that offset.
 fn is_mark(bytes: &[u8], offset: usize) -> bool {
     bytes.starts_with(&MARK) && bytes.starts_with(&mark(u64::try_from(offset).unwrap_or(u64::MAX)))
 }
@@ -47,9 +48,11 @@ pub(super) fn header(revision: u64) -> Vec<u8> {
     header
 }
 
-/// Appends the record of an object's change to `buffer`.
+/// Appends the record of an object's change to `buffer`. The layout is: length, CRC-32C, `resourceVersion`, resource
+/// name (`shelf`), key, a flag that is 0 for a deletion, and the object.
 pub(super) fn encode(buffer: &mut Vec<u8>, change: &ObjectChange) {
     let start = buffer.len();
+    // Reserve room for the length and the checksum, which are filled in last.
     buffer.extend_from_slice(&[0; 8]);
     buffer.extend_from_slice(&change.revision.to_le_bytes());
     for text in [&*change.shelf, &*change.key] {
@@ -102,7 +105,7 @@ pub(super) fn replay(bytes: &Bytes, path: &Path, store: &mut Store) -> Result<(u
     }
     let has_mark_at = |at: usize| is_mark(bytes.get(at..).unwrap_or_default(), at);
     if (intact_len..file_len).any(has_mark_at) {
-        // A mark is written only after everything before it was synced, so this is no torn tail.
+        // A sync marker follows, so the unreadable record was once durable. This is corruption, not a torn write.
         return Err(Error::Damaged {
             path,
             at: intact_len,
@@ -125,13 +128,14 @@ fn format_number(bytes: &[u8]) -> Option<u8> {
     }
 }
 
+/// Returns the bytes after the header of an object log, and the `resourceVersion` in the header.
 fn read_header(bytes: &Bytes) -> Option<(Bytes, u64)> {
     let mut rest = bytes.slice_ref(bytes.strip_prefix(MAGIC.as_slice())?);
     let revision = rest.try_get_u64_le().ok()?;
     Some((rest, revision))
 }
 
-/// Decodes the record at the start of `rest` and advances behind it. `None`: the record is torn or damaged.
+/// Decodes the record at the start of `rest` and advances past it. `None`: the record is torn or damaged.
 fn decode(rest: &mut Bytes) -> Option<ObjectChange> {
     let mut remaining = rest.clone();
     let length = remaining.try_get_u32_le().ok()?;
@@ -153,6 +157,7 @@ fn decode(rest: &mut Bytes) -> Option<ObjectChange> {
         shelf: shelf.into(),
         key: key.into(),
         object: has_object.then_some(payload),
+        // A change that is read from disk wakes no watches.
         for_all: false,
     })
 }

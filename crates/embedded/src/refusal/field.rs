@@ -40,8 +40,8 @@ with_names! {
 }
 
 impl Fault {
-    /// Returns whether the CEL rules of a CRD are skipped if an object has such an error (`hasBlockingErr` in the
-    /// CRD strategy).
+    /// Returns whether a validation error of this type makes the server skip the CRD's CEL rules, as kube-apiserver's
+    /// `hasBlockingErr` does.
     #[must_use]
     pub const fn blocks_rules(self) -> bool {
         matches!(
@@ -133,6 +133,7 @@ impl FieldError {
         }
     }
 
+    /// Returns this error as an entry of `details.causes` in a `Status` object.
     pub(super) fn cause(&self) -> Value {
         json!({"reason": self.fault.cause(), "message": self.body, "field": self.path})
     }

@@ -15,8 +15,8 @@ use crate::{
 const MAX_ERRORS: usize = 100;
 
 impl Schema {
-    /// Returns the faults of `value`. Parts that are the same in `old` were accepted before and are
-    /// not checked again (ratcheting, as since Kubernetes 1.33).
+    /// Returns the schema violations in `value`. Parts that are the same in `old` were accepted before and are not
+    /// checked again (ratcheting, as since Kubernetes 1.33).
     pub(crate) fn check(&self, value: &Value, old: Option<&Value>) -> Vec<FieldError> {
         let mut errors = Vec::new();
         self.check_node(value, old, "", &mut errors);
@@ -24,6 +24,7 @@ impl Schema {
         errors
     }
 
+    /// Validates `value` and everything below it. A value that equals the stored one, `old`, is skipped (ratcheting).
     pub(super) fn check_node(
         &self,
         value: &Value,
@@ -128,8 +129,8 @@ impl Schema {
             .collect()
     }
 
-    /// Returns the old entry that `item` continues: the one with the same key in a list of type
-    /// map. In other lists there is none, since a position says nothing about identity.
+    /// Returns the previous version of `item` in the list `old`: the entry with the same key. Only lists with
+    /// `x-kubernetes-list-type: map` have keys, so other lists give `None`.
     pub(super) fn old_item<'v>(&self, item: &Value, old: Option<&'v Value>) -> Option<&'v Value> {
         let old = old?.as_array()?;
         match &self.list_type {
@@ -143,6 +144,7 @@ impl Schema {
 }
 
 impl Bounds {
+    /// Validates `value` against `enum`, and against the keywords for its type, such as `maxLength` or `required`.
     fn check(&self, value: &Value, path: &str, errors: &mut Vec<FieldError>) {
         if !self.enumeration.is_empty() && !self.enumeration.contains(value) {
             let allowed: Vec<String> = self
@@ -176,7 +178,7 @@ impl Bounds {
         if let Some(max) = self.length.max
             && char_count > max
         {
-            // Only the first fault of a text is reported.
+            // Of `maxLength`, `minLength` and `pattern`, only the first violation is reported.
             errors.push(FieldError::too_long(path, max));
         } else if let Some(min) = self.length.min
             && char_count < min
@@ -284,6 +286,7 @@ impl Range {
     }
 }
 
+/// Returns the `OpenAPI` type of a JSON value. A number without a fraction, such as `5.0`, is an integer.
 fn type_name(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",

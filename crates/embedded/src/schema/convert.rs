@@ -34,7 +34,10 @@ const RESERVED_WORDS: [&str; 21] = [
 /// Converts a part of an object for CEL rules, with all its fields.
 fn child_to_cel(value: &Value, schema: Option<&Schema>) -> Cel {
     match schema {
-        Some(schema) => to_cel_filtered(value, schema, false, |_| true),
+        Some(schema) => {
+            let is_root = false;
+            to_cel_filtered(value, schema, is_root, |_field| true)
+        }
         None => untyped_to_cel(value),
     }
 }
@@ -84,12 +87,14 @@ pub(super) fn to_cel_filtered(
     }
 }
 
+/// Converts the only fields of `metadata` that CEL rules may see: `name` and `generateName`.
 fn name_fields(metadata: &Value) -> Cel {
     let names = ["name", "generateName"].into_iter();
     let fields = names.filter_map(|name| Some((name, untyped_to_cel(metadata.get(name)?))));
     Cel::record(fields.collect())
 }
 
+/// Converts a string to the CEL type that its schema's `format` names. `None`: the value stays a string.
 fn formatted_to_cel(format: &str, text: &str) -> Option<Cel> {
     match format {
         "date-time" => times::rfc3339(text).map(Cel::Timestamp),

@@ -35,6 +35,7 @@ fn is_date_time(text: &str) -> bool {
         .is_some_and(|byte| byte.eq_ignore_ascii_case(&b'T'));
     let has_zone =
         text.ends_with(['Z', 'z']) || text.get(10..).is_some_and(|time| time.contains(['+', '-']));
+    // jiff also accepts a suffix such as `[Europe/Paris]`, which RFC 3339 doesn't have.
     has_separator && has_zone && !text.contains('[') && text.parse::<jiff::Timestamp>().is_ok()
 }
 

@@ -101,6 +101,7 @@ pub(super) fn node(
         rules: rules::parse(raw, path, errors),
         rule_kinds: RuleKinds::None,
     };
+    // Note which kinds of CEL rules this subtree has, so that validation can skip subtrees.
     let children = schema.properties.values().chain(schema.items.as_deref());
     schema.rule_kinds = children
         .chain(schema.additional.schema())
@@ -108,11 +109,13 @@ pub(super) fn node(
         .chain(schema.rules.iter().map(Rule::kind))
         .max()
         .unwrap_or_default();
-    rules::check_types(&schema, position.depth == 0, path, errors);
+    let is_root = position.depth == 0;
+    rules::check_types(&schema, is_root, path, errors);
     check_default(&schema, path, errors);
     schema
 }
 
+/// Parses `additionalProperties` of a schema's node: absent or `false`, a schema for each value, or any value.
 fn additional(
     raw: &Value,
     path: &str,
@@ -169,6 +172,7 @@ fn node_type(
     json_type
 }
 
+/// Parses `x-kubernetes-list-type` of a schema's node, and the keys of a list of the type `map`.
 fn node_list(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> ListType {
     match raw.get("x-kubernetes-list-type").and_then(Value::as_str) {
         Some("set") => ListType::Set,
@@ -251,6 +255,7 @@ fn node_bounds(
     })
 }
 
+/// Compiles the `pattern` of a schema's node, if it has one. An invalid regular expression is added to `errors`.
 fn pattern(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> Option<regex::Regex> {
     let text = raw.get("pattern")?.as_str()?;
     regex::Regex::new(text)

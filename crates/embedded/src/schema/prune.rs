@@ -10,7 +10,8 @@ impl Schema {
     /// object itself are kept.
     pub(crate) fn prune(&self, object: &mut Value) -> Vec<String> {
         let mut unknown_paths = Vec::new();
-        self.prune_node(object, "", true, &mut unknown_paths);
+        let is_root = true;
+        self.prune_node(object, "", is_root, &mut unknown_paths);
         unknown_paths
     }
 
@@ -18,7 +19,8 @@ impl Schema {
     /// `apiVersion`, `kind` and `metadata` are ordinary fields there.
     pub(super) fn prune_part(&self, value: &mut Value) -> Vec<String> {
         let mut unknown_paths = Vec::new();
-        self.prune_node(value, "", false, &mut unknown_paths);
+        let is_root = false;
+        self.prune_node(value, "", is_root, &mut unknown_paths);
         unknown_paths
     }
 

@@ -46,6 +46,7 @@ pub(super) fn parse(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> Ve
     rules
 }
 
+/// Compiles one entry of `x-kubernetes-validations`, and notes which fields of `self` and `oldSelf` it reads.
 fn parse_rule(raw: &Value, path: &str) -> Result<Rule, FieldError> {
     let text = |name: &str| raw.get(name).and_then(Value::as_str).map(str::to_owned);
     let (source, rule_path) = (raw.text("rule"), format!("{path}.rule"));
@@ -64,6 +65,7 @@ fn parse_rule(raw: &Value, path: &str) -> Result<Rule, FieldError> {
     };
     let mut fields = program.fields(VARIABLES);
     if let Some(message) = &message_program {
+        // Take the union of both sets. `None` means that any field may be read.
         let message_fields = message.fields(VARIABLES);
         fields = fields.zip(message_fields).map(|(a, b)| &a | &b);
     }
@@ -83,7 +85,8 @@ fn parse_rule(raw: &Value, path: &str) -> Result<Rule, FieldError> {
 fn compile(source: &str, path: &str) -> Result<Program, FieldError> {
     Program::compile(source, VARIABLES).map_err(|error| {
         let message = &error.message;
-        // Without a suggestion for a misspelled name, the function may be one of Kubernetes'.
+        // The message ends with `()` if the compiler suggests no similar name. The function may then be one that
+        // Kubernetes has and the embedded API lacks.
         let hint = if message.contains("there is no function") && message.ends_with("()") {
             " in the embedded API, which lacks some of Kubernetes'"
         } else {
@@ -93,7 +96,7 @@ fn compile(source: &str, path: &str) -> Result<Program, FieldError> {
     })
 }
 
-/// Reports the CEL rules of a schema's node that can't work.
+/// Type-checks the CEL rules of a schema's node and their `messageExpression`s, and adds the errors to `errors`.
 pub(super) fn check_types(schema: &Schema, root: bool, path: &str, errors: &mut Vec<FieldError>) {
     let node = SchemaNode { schema, root };
     for (index, rule) in schema.rules.iter().enumerate() {
@@ -121,7 +124,8 @@ impl Schema {
             return Vec::new();
         }
         let mut checker = RuleChecker::default();
-        checker.check_node(self, value, (old, false), "");
+        let parent_unchanged = false;
+        checker.check_node(self, value, (old, parent_unchanged), "");
         checker.errors
     }
 }
@@ -133,9 +137,9 @@ struct RuleChecker {
 }
 
 impl RuleChecker {
-    /// Checks the CEL rules of a schema's node and of everything below it. For an unchanged value, only rules that
-    /// use `oldSelf` run, because the others have accepted it before. With `parent_unchanged`, `old` may still be
-    /// `None`, as for the entries of most lists.
+    /// Evaluates the CEL rules of a schema's node and of everything below it. For an unchanged value, only transition
+    /// rules (those with `oldSelf`) run, because the others have accepted it before. `parent_unchanged` covers values
+    /// that have no `old` to compare with, such as the entries of lists without keys.
     fn check_node(
         &mut self,
         schema: &Schema,
@@ -194,8 +198,7 @@ impl RuleChecker {
             return;
         }
         let is_root = path.is_empty();
-        // Convert only the fields that some rule names, because an object may have a large part
-        // that none does, such as a map of shards.
+        // Convert only the fields that a rule reads, because the others may be large, as in a `ShardMap`.
         let is_read = |field: &str| rules().any(|rule| rule.reads_field(field));
         let convert = |value| to_cel_filtered(value, schema, is_root, is_read);
         let mut inputs = Inputs::default();
@@ -243,7 +246,7 @@ impl RuleChecker {
                 return;
             }
         };
-        // As Kubernetes since 1.35: the value is shown, except that of an object or list.
+        // Show the value unless it is an object or a list, as Kubernetes does since 1.35.
         let value_suffix = match value {
             Value::Object(_) | Value::Array(_) => String::new(),
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
@@ -271,6 +274,7 @@ impl Rule {
         fields.is_none_or(|fields| fields.contains(field))
     }
 
+    /// Returns whether this is a transition rule, which uses `oldSelf`, or one that looks only at the new value.
     pub(super) const fn kind(&self) -> RuleKinds {
         if self.is_transition {
             RuleKinds::Transitions

@@ -14,7 +14,8 @@ pub(super) struct SchemaNode<'s> {
     pub(super) root: bool,
 }
 
-/// Checks the types in a CEL rule of a schema's node. `old_is_optional` says that `oldSelf` is an optional value.
+/// Type-checks a CEL rule against the schema `node`, and requires a boolean result. `old_is_optional` is the rule's
+/// `optionalOldSelf`. `Type::Described` is a value whose type a schema node gives.
 pub(super) fn check_rule(
     node: SchemaNode<'_>,
     old_is_optional: bool,
@@ -33,7 +34,7 @@ pub(super) fn check_rule(
     }
 }
 
-/// Checks a `messageExpression`, which must give a string.
+/// Type-checks a `messageExpression`, which must give a string. Only a boolean result is recognised as wrong.
 pub(super) fn check_message(
     node: SchemaNode<'_>,
     old_is_optional: bool,
@@ -61,6 +62,7 @@ fn infer<'s>(
 }
 
 impl cel::Schema for SchemaNode<'_> {
+    /// Returns the CEL type of the field `name` of this node, or an error if the schema rules that field out.
     fn field(self, name: &str) -> Result<Type<Self>, String> {
         let schema = self.schema;
         match &schema.additional {

@@ -87,6 +87,7 @@ pub(super) fn stream(lines: impl Stream<Item = Bytes> + Send + 'static) -> Respo
     response
 }
 
+/// Renders the store's answer in the form that the client asked for, with its warnings as `Warning` headers.
 pub(super) fn answer(
     kind: &Kind,
     answer: &Answer,
@@ -118,6 +119,7 @@ pub(super) fn answer(
     response
 }
 
+/// Renders a page of a list as JSON. The JSON is concatenated by hand, so that custom objects needn't be parsed.
 fn list(kind: &Kind, page: &Page, form: ResponseForm, now: Millis) -> Bytes {
     let (list_kind, api_version) = match form {
         ResponseForm::Object | ResponseForm::Yaml => (kind.list_kind.as_str(), kind.api_version()),
@@ -140,7 +142,7 @@ fn list(kind: &Kind, page: &Page, form: ResponseForm, now: Millis) -> Bytes {
         if form == ResponseForm::Metadata {
             body.extend_from_slice(metadata_only(item).to_string().as_bytes());
         } else if !kind.is_custom() {
-            // Items of built-in kinds have no type of their own: the list's type tells it.
+            // In lists of built-in kinds, Kubernetes omits `apiVersion` and `kind` from the items.
             body.extend_from_slice(without_type(item).to_string().as_bytes());
         } else {
             body.extend_from_slice(item);
@@ -150,6 +152,7 @@ fn list(kind: &Kind, page: &Page, form: ResponseForm, now: Millis) -> Bytes {
     body.into()
 }
 
+/// Wraps one object in a list page, so that it can be rendered as a table.
 fn single_object_page(object: &Bytes) -> Page {
     let metadata = metadata_only(object);
     let version = meta::text(&metadata, "resourceVersion").parse();

@@ -81,7 +81,7 @@ pub(super) fn events(
                 return;
             }
             WatchStart::WithObjects(objects, version) => {
-                // Wait until a crash can't take back what was read.
+                // Send the objects only once they are on disk, so that a crash can't undo what the client saw.
                 if api.wait_durable(version).await.is_err() {
                     return;
                 }
@@ -89,7 +89,8 @@ pub(super) fn events(
                     yield encoder.existing_objects(chunk);
                 }
                 if sends_initial_events {
-                    yield encoder.bookmark(version, true);
+                    let is_initial_end = true;
+                    yield encoder.bookmark(version, is_initial_end);
                 }
                 version
             }
@@ -109,6 +110,7 @@ pub(super) fn events(
                         continue;
                     }
                     if !is_current {
+                        // The CRD has changed, so the client must start a new watch.
                         return;
                     }
                 }
@@ -118,7 +120,8 @@ pub(super) fn events(
                 }
             }
             if std::mem::take(&mut bookmark_due) && sends_bookmarks {
-                yield encoder.bookmark(cursor, false);
+                let is_initial_end = false;
+                yield encoder.bookmark(cursor, is_initial_end);
             }
             match timers.wait(&mut subscription.changes, &api.stop).await {
                 Woken::Changed => {}
@@ -145,6 +148,7 @@ enum Woken {
 }
 
 impl Timers {
+    /// Starts a watch's timers: its timeout, the periodic bookmark, and a last bookmark shortly before the timeout.
     fn new(timeout_seconds: Option<u64>) -> Self {
         let seconds = timeout_seconds.unwrap_or(DEFAULT_TIMEOUT);
         let lifetime = Duration::from_secs(seconds.clamp(1, MAX_TIMEOUT));
@@ -226,8 +230,9 @@ impl Encoder {
         self.changes(&events)
     }
 
-    /// Encodes watch events, one on each line.
+    /// Encodes watch events as JSON, one on each line. Only the first event of a watch has a table's column names.
     fn changes(&mut self, events: &[WatchEvent]) -> Bytes {
+        // The JSON around each object takes less than 40 bytes.
         let size = events.iter().map(|event| event.object.len() + 40).sum();
         let (kind, mut chunk) = (self.watch.kind(), Vec::with_capacity(size));
         for event in events {

@@ -42,7 +42,9 @@ impl Wakers {
         }
     }
 
-    /// Wakes the watches that `wakeups` selects, since there are changes up to the `resourceVersion` `revision`.
+    /// Tells watches about changes up to the `resourceVersion` `revision`. A wakeup with a key reaches the watches of
+    /// the whole resource (`""`), of that object, and of its namespace. One without a key reaches all of the
+    /// resource's.
     pub(super) fn wake(&self, revision: u64, wakeups: &[Wakeup]) {
         let by_resource = self.0.lock();
         for Wakeup { resource, key } in wakeups {
@@ -73,6 +75,7 @@ impl Wakers {
 }
 
 impl Drop for Subscription {
+    /// Removes the channel that wakes this watch, unless other watches share it.
     fn drop(&mut self) {
         let mut by_resource = self.wakers.0.lock();
         let Some(by_scope) = by_resource.get_mut(&self.resource) else {

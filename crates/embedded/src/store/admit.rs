@@ -11,8 +11,8 @@ use crate::{
     value::ValueExt as _,
 };
 
-/// Checks that a body is an object of the kind, brings it into canonical form, and returns the
-/// warnings for the client.
+/// Checks that a body is an object of the kind, prunes and defaults it, and returns the warnings for the client.
+/// `namespace` is from the URL. `patched_json` is the patched object if the request is a patch, for error messages.
 pub(super) fn admit(
     kind: &Kind,
     object: &mut Value,
@@ -57,7 +57,7 @@ pub(super) fn admit(
 
 /// Checks that `apiVersion` and `kind` of a request's body are those of `kind`, and fills them in.
 fn check_type(kind: &Kind, object: &mut Value) -> Result<(), Refusal> {
-    // A body of a built-in kind may leave out its type: it is decoded as what the path says.
+    // A body of a built-in kind may omit `apiVersion` and `kind`. The URL then decides.
     let fits = |actual: &str, expected: &str| {
         actual == expected || (actual.is_empty() && !kind.is_custom())
     };
@@ -89,7 +89,8 @@ fn check_type(kind: &Kind, object: &mut Value) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Returns the refusal of unknown or repeated fields. `patched` is the object as JSON if a patch has made it.
+/// Returns the refusal of unknown or repeated fields under `fieldValidation=Strict`. `patched_json` is the patched
+/// object if the request is a patch.
 fn strict_refusal(kind: &Kind, faults: &[String], patched_json: Option<&str>) -> Refusal {
     let why = format!("strict decoding error: {}", faults.join(", "));
     match patched_json {
@@ -101,8 +102,8 @@ fn strict_refusal(kind: &Kind, faults: &[String], patched_json: Option<&str>) ->
     }
 }
 
-/// Checks a whole object by the schema of its kind. The schema's CEL rules are skipped if the object's structure
-/// has errors that prevent them.
+/// Validates an object: its metadata, its schema, the rules of its built-in kind, and the schema's CEL rules. The CEL
+/// rules are skipped after a structural error, such as a missing required field.
 pub(super) fn check(
     kind: &Kind,
     object: &Value,
@@ -115,6 +116,7 @@ pub(super) fn check(
     if !kind.is_custom()
         && let Some(error) = schema_errors.iter().find(is_type_error)
     {
+        // kube-apiserver decodes built-in kinds into Go structs, so a wrong type is a decoding error (400).
         let why = match illegal_base64(object) {
             Some(offset) if error.body.contains("must be of type byte") => {
                 format!("illegal base64 data at input byte {offset}")

@@ -43,6 +43,7 @@ pub(super) struct HistoryEntry {
 }
 
 impl HistoryEntry {
+    /// Estimates the memory that this entry takes, in bytes.
     fn size(&self) -> usize {
         let before = self.before.as_ref().map_or(0, |before| before.bytes.len());
         // An entry of the history takes roughly 200 bytes besides the objects.
@@ -82,9 +83,9 @@ impl Collection {
             .map(|(key, stored)| (&**key, stored))
     }
 
-    /// Writes or removes an object, and adds the change to the history that watches read. Returns whether to wake
-    /// all watches of the resource, and not only those that select this object. That is so whenever another half of
-    /// the history is new, so that no watch sleeps until changes that it needs are dropped.
+    /// Writes or removes an object, and adds the change to the history that watches read. Returns true if all watches
+    /// of the resource must be woken. That happens each time half of the history is new, so that idle watches advance
+    /// before their position drops out of the history.
     pub(super) fn record(
         &mut self,
         revision: u64,

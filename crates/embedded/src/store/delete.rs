@@ -52,7 +52,7 @@ impl Store {
         Ok(Answer::new(200, Body::Status(status)))
     }
 
-    /// Deletes the objects that `list` selects, and answers with them.
+    /// Deletes the objects that `list_options` selects, and answers with them.
     pub(super) fn delete_collection(
         &mut self,
         at: &At,
@@ -110,8 +110,10 @@ impl Store {
         self.put(kind, key, object);
     }
 
-    /// Removes a CRD without objects and finalizers. Any other CRD is marked as terminating, and its objects deleted.
+    /// Deletes a CRD. It is removed at once if it has neither custom objects nor finalizers. Otherwise it is marked as
+    /// terminating, and its custom objects are deleted.
     fn terminate_definition(&mut self, at: &At, kind: &Kind, key: &str, mut object: Value) {
+        // A CRD's key, `plural.group`, is also the name under which its custom objects are stored.
         let is_empty = self.objects(key, "").next().is_none();
         if is_empty && meta::finalizers(&object).is_empty() {
             self.remove(kind, key, object);
@@ -144,12 +146,12 @@ impl Store {
     /// Does what the controllers of a real cluster do for terminating namespaces and CRDs: deletes their objects,
     /// and then removes them.
     pub(super) fn finalize_terminating(&mut self, at: &At) {
-        // A definition is named `plural.group`, while a namespace has no dot in its name.
         for name in self.terminating.clone() {
             if !self.terminating.remove(&name) {
-                // It was deleted already, together with another one of this loop.
+                // The name has left the set since the loop began.
                 continue;
             }
+            // A CRD is named `plural.group`, while a namespace has no dot in its name.
             let still_waits = if name.contains('.') {
                 self.finalize_definition(at, &name)
             } else {
@@ -161,7 +163,8 @@ impl Store {
         }
     }
 
-    /// Deletes the objects in a terminating namespace, and then the namespace. Returns whether it still waits.
+    /// Deletes the objects in a terminating namespace, and then the namespace. Returns true if the namespace remains,
+    /// because it or one of its objects has finalizers.
     fn finalize_namespace(&mut self, at: &At, name: &str) -> bool {
         let Some(kind) = self.registry.get("", "v1", NAMESPACES).cloned() else {
             return false;
@@ -187,7 +190,8 @@ impl Store {
         true
     }
 
-    /// Deletes the objects of a terminating CRD, and then the CRD. Returns whether it still waits.
+    /// Deletes the custom objects of a terminating CRD, and then the CRD. Returns true if the CRD remains, because it
+    /// or one of its objects has finalizers.
     fn finalize_definition(&mut self, at: &At, name: &str) -> bool {
         if let Some(kind) = self.registry.by_resource(name).cloned() {
             self.delete_all(at, &kind, "");
@@ -219,7 +223,8 @@ impl Store {
     /// Deletes the objects of a kind whose key begins with `prefix`. Those with finalizers are only marked as
     /// terminating.
     fn delete_all(&mut self, at: &At, kind: &Kind, prefix: &str) {
-        for (key, object) in decode_all(kind, self.objects(&kind.shelf, prefix)) {
+        let resource = &kind.shelf;
+        for (key, object) in decode_all(kind, self.objects(resource, prefix)) {
             if meta::finalizers(&object).is_empty() {
                 self.remove(kind, &key, object);
             } else {
@@ -229,7 +234,7 @@ impl Store {
     }
 }
 
-/// Copies objects with their keys out of the store, so that it can be changed for each of them.
+/// Decodes stored objects into owned copies with their keys, so that the caller can change the store meanwhile.
 fn decode_all<'s>(
     kind: &Kind,
     objects: impl Iterator<Item = (&'s str, &'s Stored)>,

@@ -33,7 +33,7 @@ impl Store {
         }
     }
 
-    /// Restarts the time until removal for all Event objects that the store had when it was opened.
+    /// Restarts the TTL of all Event objects, after the store was loaded from disk.
     pub(super) fn restore_events(&mut self, at: &At) {
         let writes: Vec<_> = self
             .objects(EVENTS, "")

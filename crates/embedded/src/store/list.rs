@@ -50,7 +50,8 @@ impl Store {
         let from = self.page_start(list)?;
         let version = from.rv;
         let prefix = target.key_prefix();
-        let Some(objects) = self.collections.get(&kind.shelf) else {
+        let resource = &kind.shelf;
+        let Some(objects) = self.collections.get(resource) else {
             return Ok(StoredPage {
                 version,
                 ..StoredPage::default()
@@ -63,10 +64,12 @@ impl Store {
                 Refusal::too_old(version, objects.history_start())
             });
         }
-        // A list of one name in the present needs only that key, if the request says in which namespace.
+        // Fast path: at the newest version, a selector on `metadata.name` needs only one lookup.
+        // The name is unique if the kind is cluster-wide, or if the request names a namespace.
+        let is_name_unique = prefix.is_empty() != kind.namespaced;
         if let Some(name) = selector.required_name()
             && version >= self.revision
-            && prefix.is_empty() != kind.namespaced
+            && is_name_unique
         {
             let key = format!("{prefix}{name}");
             let first = objects.range(&key, &from.start).take(1);
@@ -137,8 +140,8 @@ impl StoredPage<'_> {
     }
 }
 
-/// Returns the objects of a list as they were at an earlier `resourceVersion`: those of `current`, but with the states
-/// in `earlier` for objects that have changed since.
+/// Rebuilds a list as it was at an earlier `resourceVersion`, by merging two sequences that are sorted by key.
+/// `earlier` has the old state of each object that has changed since, or `None` if the object didn't exist yet.
 fn objects_at<'s>(
     current: impl Iterator<Item = (&'s str, &'s Stored)>,
     earlier: BTreeMap<&'s str, Option<&'s Stored>>,
@@ -179,7 +182,7 @@ fn take_page<'s>(
     };
     while let Some((key, stored)) = objects.next() {
         if limit > 0 && page.items.len() >= limit {
-            // A selector leaves the number unknown.
+            // Count the remaining objects only without a selector. Later pages take the count from their token.
             page.remaining = selector.is_empty().then(|| {
                 let on_page = page.items.len();
                 let left = from.left.map(|left| left.saturating_sub(on_page));

@@ -18,8 +18,8 @@ impl Store {
         std::mem::take(&mut self.changes)
     }
 
-    /// Returns all objects as changes, CRDs first, for a snapshot from which [`Store::restore`] can rebuild the
-    /// store.
+    /// Returns all objects as changes, CRDs first, from which [`Store::restore`] can rebuild the store. An object that
+    /// is older than its CRD's last change (the epochs differ) is pruned and defaulted by the current schema.
     #[must_use]
     pub fn snapshot(&self) -> Vec<ObjectChange> {
         let mut changes = Vec::with_capacity(self.count());
@@ -52,7 +52,8 @@ impl Store {
         changes
     }
 
-    /// Applies a change of an object that was read from disk, to rebuild the store.
+    /// Applies a change that was read from disk, to rebuild the store. `change.shelf` is the resource's name. A change
+    /// of a CRD also registers or removes the kinds that it defines.
     pub fn restore(&mut self, change: ObjectChange) {
         self.revision = self.revision.max(change.revision);
         self.opened_revision = self.revision;

@@ -47,6 +47,7 @@ impl Target {
         self.name.as_deref().unwrap_or_default()
     }
 
+    /// Returns the object's key in the store: `namespace/name`, or only the name for a cluster-wide object.
     pub(super) fn key(&self) -> Box<str> {
         Kind::key(self.namespace.as_deref(), self.name())
     }

@@ -55,7 +55,8 @@ pub(super) fn needs_version(kind: &Kind) -> bool {
     )
 }
 
-/// Adds the fields that the server itself sets in a new object of this kind.
+/// Adds the fields that the server itself sets in a new object. If the kind has a status subresource (`kind.status`),
+/// the client's status is dropped.
 pub(super) fn prepare_create(kind: &Kind, object: &mut Value) {
     if kind.status {
         object.unset("status");
@@ -113,7 +114,7 @@ fn prepare_secret(object: &mut Value) {
     }
 }
 
-/// Undoes changes in parts of `object` that a request for the subresource `part` must not change, such as the spec
+/// Undoes changes in parts of `object` that a request for `subresource` must not change, such as the spec
 /// in a request for the status. `old` is the object before the request.
 pub(super) fn restore_other_subresources(
     kind: &Kind,
@@ -157,7 +158,8 @@ fn copy_field(from: &Value, to: &mut Value, field: &str) {
     }
 }
 
-/// Raises the generation if anything but metadata and status has changed.
+/// Raises `metadata.generation` if anything but metadata has changed. The status counts only if the kind has no status
+/// subresource.
 pub(super) fn bump_generation(kind: &Kind, object: &mut Value, old: &Value) {
     let counts = |name: &str| match name {
         "metadata" | "apiVersion" => false,
@@ -182,11 +184,11 @@ pub(super) fn is_finished(kind: &Kind, object: &Value) -> bool {
     if !meta::is_terminating(object) || !meta::finalizers(object).is_empty() {
         return false;
     }
-    // A namespace is removed once it is empty, which `finalize_terminating` finds out.
+    // A namespace also has `spec.finalizers`. While those are set, `finalize_terminating` removes it once it is empty.
     !kind.is(BuiltIn::Namespace) || object.field("spec").items("finalizers").is_empty()
 }
 
-/// Brings an object into the form in which it is stored.
+/// Converts an object to its storage version. An Event of `events.k8s.io` gets the field names of the core group.
 pub(super) fn to_storage(kind: &Kind, object: &mut Value) {
     if kind.is(BuiltIn::Event) {
         rename_fields(object, EVENT_FIELDS.map(|(core, new)| (new, core)));
@@ -287,7 +289,8 @@ fn check_lease(object: &Value, errors: &mut Vec<FieldError>) {
     }
 }
 
-/// Checks that an Event is in the namespace of the object that its `field` refers to.
+/// Checks that an Event is in the namespace of the object that its `field` refers to. An Event about a cluster-wide
+/// object must be in `default` or `kube-system`.
 fn check_event(object: &Value, field: &str, errors: &mut Vec<FieldError>) {
     let object_namespace = object.field(field).text("namespace");
     let fits = match (object_namespace, meta::text(object, "namespace")) {

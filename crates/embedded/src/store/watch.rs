@@ -33,6 +33,7 @@ impl Watch {
     /// namespace, or one object.
     #[must_use]
     pub(crate) fn scope(&self) -> String {
+        // A name identifies one object if the kind is cluster-wide, or if the watch is for one namespace.
         let is_name_unique = self.kind.namespaced != self.prefix.is_empty();
         let name = self.name.as_deref().filter(|_| is_name_unique);
         format!("{}{}", self.prefix, name.unwrap_or_default())
@@ -88,8 +89,8 @@ impl Store {
         })
     }
 
-    /// Returns whether the kind is still defined as it was when the watch began. If not, the watch must end, and
-    /// its client begins anew.
+    /// Returns whether the watched kind's CRD is unchanged (same epoch) since the watch began. If not, the watch must
+    /// end, and its client starts a new one.
     #[must_use]
     pub fn is_current(&self, watch: &Watch) -> bool {
         self.kind(&watch.target)
@@ -121,7 +122,8 @@ impl Store {
         max: usize,
     ) -> Result<(Vec<WatchEvent>, u64), Refusal> {
         let until = until.min(self.revision);
-        let Some(objects) = self.collections.get(&watch.kind.shelf) else {
+        let resource = &watch.kind.shelf;
+        let Some(objects) = self.collections.get(resource) else {
             return if after < self.opened_revision {
                 Err(Refusal::too_old(after, self.opened_revision))
             } else {

@@ -45,7 +45,8 @@ impl Store {
         mut object: Value,
         write: &Write,
     ) -> Result<Answer, Refusal> {
-        let mut warnings = admit(kind, &mut object, namespace, write, None)?;
+        let patched_json = None;
+        let mut warnings = admit(kind, &mut object, namespace, write, patched_json)?;
         if !meta::text(&object, "resourceVersion").is_empty() {
             let message = "resourceVersion should not be set on objects to be created";
             return Err(Refusal::plain(500, "", message));
@@ -83,7 +84,8 @@ impl Store {
         write: &Write,
     ) -> Result<Answer, Refusal> {
         let (namespace, name) = (target.namespace.as_deref(), target.name());
-        let mut warnings = admit(kind, &mut object, namespace, write, None)?;
+        let patched_json = None;
+        let mut warnings = admit(kind, &mut object, namespace, write, patched_json)?;
         check_name_matches(&object, name)?;
         let Some(stored) = self.stored(kind, &target.key()).cloned() else {
             if target.part == Subresource::Whole && strategy::creates_on_update(kind) {
@@ -133,7 +135,8 @@ impl Store {
         self.replace(at, kind, target, object, update)
     }
 
-    /// Replaces the stored object by `object`.
+    /// Finishes a PUT or PATCH: validates `object` and stores it in place of the old one. A dry run or an unchanged
+    /// object writes nothing. A terminating object whose last finalizer is gone is removed.
     fn replace(
         &mut self,
         at: &At,
@@ -171,22 +174,22 @@ impl Store {
         } else {
             self.write(at, kind, &key, object)
         };
-        // This may have removed the last object that a terminating namespace or
-        // definition waited for.
+        // This may have removed the last object that a terminating namespace or CRD waited for.
         self.finalize_terminating(at);
         Ok(Self::write_answer(kind, 200, bytes, warnings))
     }
 
-    /// Stores an object. For an Event, also starts the time after which it is removed.
+    /// Stores an object. For an Event, also starts its TTL.
     fn write(&mut self, at: &At, kind: &Kind, key: &str, object: Value) -> Bytes {
         let bytes = self.put(kind, key, object);
-        if &*kind.shelf == EVENTS {
+        let resource = &*kind.shelf;
+        if resource == EVENTS {
             self.event_written(at, key);
         }
         bytes
     }
 
-    /// Returns the answer to a write, with the object in its storage version.
+    /// Builds the answer to a write. `bytes` is the object in its storage version, and is converted to the client's.
     fn write_answer(kind: &Kind, code: u16, bytes: Bytes, warnings: Vec<String>) -> Answer {
         let stored = Stored {
             bytes,
@@ -206,7 +209,7 @@ impl Store {
             .get(NAMESPACES)
             .and_then(|objects| objects.get(namespace))
             .ok_or_else(|| Refusal::no_namespace(namespace))?;
-        // Decode only terminating namespaces; there are hardly ever any.
+        // Look at the set first, so that the usual request needn't decode the namespace.
         if self.terminating.contains(namespace) && meta::is_terminating(&decode(&stored.bytes)) {
             let why = format!(
                 "unable to create new content in namespace {namespace} because it is being terminated"
@@ -229,6 +232,7 @@ impl Store {
         object: &mut Value,
     ) -> Result<Vec<String>, Refusal> {
         let name = meta::text(object, "name");
+        // The kinds are derived only to validate the CRD, so their epoch doesn't matter.
         definition::defined_kinds(object, 0)
             .map_err(|errors| Refusal::invalid(kind, name, &errors))?;
         let conflict = definition::conflicting_name(object, &self.registry);

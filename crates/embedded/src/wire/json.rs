@@ -87,6 +87,7 @@ impl<'de> Visitor<'de> for PathTracker<'_> {
         Ok(Value::String(text))
     }
 
+    /// Reads a JSON array. While an item is read, its index is part of the current path.
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<Value, A::Error> {
         let mut list = Vec::new();
         loop {
@@ -100,6 +101,7 @@ impl<'de> Visitor<'de> for PathTracker<'_> {
         }
     }
 
+    /// Reads a JSON object, and records the path of each key that it has more than once.
     fn visit_map<A: MapAccess<'de>>(mut self, mut entries: A) -> Result<Value, A::Error> {
         let mut map = Map::new();
         while let Some(key) = entries.next_key::<String>()? {

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{ResponseForm, RowContent, json};
 use crate::{protobuf, refusal::Refusal};
 
-/// Reads a body as JSON, and returns the paths of the fields that it has more than once.
+/// Parses a body in JSON, YAML or protobuf. Also returns the paths of duplicate fields, which only JSON reports.
 pub(super) fn parse_body(
     headers: &HeaderMap,
     body: &[u8],

@@ -25,6 +25,7 @@ impl Query {
         self.get(name).unwrap_or_default().to_owned()
     }
 
+    /// Returns whether a boolean parameter is set. A parameter without a value, as in `?watch`, counts as true.
     pub(super) fn flag(&self, name: &str) -> bool {
         matches!(self.get(name), Some("true" | "1" | ""))
     }
