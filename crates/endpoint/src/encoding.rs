@@ -63,7 +63,7 @@ impl Coding {
         match self {
             Self::Gzip => body.starts_with(&[0x1f, 0x8b]),
             Self::Zstd => {
-                // A frame, or one that is to be skipped.
+                // The magic number of a data frame, or of a skippable frame.
                 body.starts_with(&[0x28, 0xb5, 0x2f, 0xfd])
                     || matches!(body, [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..])
             }
@@ -88,7 +88,7 @@ impl Coding {
     ) -> Result<Vec<u8>, Problem> {
         match self {
             Self::Gzip => read_bounded(MultiGzDecoder::new(body), max, reserve),
-            // The name stands for zlib's format; some send the bare one.
+            // `deflate` means the zlib format, but some senders send raw deflate without the zlib header.
             Self::Deflate if is_zlib(body) => read_bounded(ZlibDecoder::new(body), max, reserve),
             Self::Deflate => read_bounded(DeflateDecoder::new(body), max, reserve),
             Self::Zstd => {
@@ -114,6 +114,7 @@ fn unpack_problem(why: impl std::fmt::Display) -> Problem {
     ))
 }
 
+/// Decompresses up to `max` bytes in chunks. `reserve` gets the total size that each chunk may bring the body to.
 fn read_bounded(
     mut decoder: impl Read,
     max: usize,
@@ -149,6 +150,7 @@ fn is_zlib(body: &[u8]) -> bool {
 /// window or, for a frame without one, of its whole content.
 fn zstd_window_size(frame: &[u8]) -> Option<u64> {
     let (descriptor, rest) = frame.get(4..)?.split_first()?;
+    // Without the single-segment flag, the next byte has the window size as exponent and mantissa.
     if descriptor & 0x20 == 0 {
         let window = rest.first()?;
         let base = 1_u64 << (10 + (window >> 3));

@@ -1,7 +1,7 @@
 //! Answers the requests by which webhook providers validate an endpoint before they send events, or test the
 //! connection. Does no I/O.
 //!
-//! A question is no event: it is answered and leaves nothing behind. Some come unsigned, since the
+//! A challenge is no event: it is answered and leaves nothing behind. Some come unsigned, since the
 //! provider doesn't trust the endpoint yet; their answer repeats what the question said, as plain text
 //! or JSON. The others are signed like events, and answered only when the signature is right.
 
@@ -79,7 +79,7 @@ pub const fn provider_habits(provider: Handshake) -> Habits {
             provider,
             Handshake::Meta | Handshake::Okta | Handshake::Zoom
         ),
-        // Two changes of one object may look the same to Microsoft Graph.
+        // Microsoft Graph isn't listed, because it may send equal bodies for two changes of one object.
         names_in_body: matches!(
             provider,
             Handshake::Meta | Handshake::Okta | Handshake::Trello | Handshake::Zoom
@@ -89,7 +89,7 @@ pub const fn provider_habits(provider: Handshake) -> Habits {
 
 /// Returns whether the sender repeats a request only after a 5xx. After a 429 or a 408, it would drop the event.
 pub fn needs_5xx(handshake: Option<Handshake>, headers: &HeaderMap) -> bool {
-    // Amazon SNS, and Bitbucket Cloud: Data Center has no such header, and repeats nothing.
+    // These headers identify Amazon SNS and Bitbucket Cloud. Bitbucket Data Center sends neither, and never retries.
     let senders = ["x-amz-sns-message-type", "x-hook-uuid"];
     handshake == Some(Handshake::Okta) || senders.iter().any(|name| headers.contains_key(*name))
 }
@@ -103,7 +103,7 @@ pub fn answer_unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> O
         is_safe_challenge(&value).then_some(value)
     };
     match handshake {
-        // The verify token is not compared: what it would prove, each event's signature proves.
+        // `hub.verify_token` isn't checked, because each event's signature authenticates the sender anyway.
         Handshake::Meta if head.method == Method::GET => {
             let is_subscribe = parameter("hub.mode").as_deref() == Some("subscribe");
             let challenge = parameter("hub.challenge")?;

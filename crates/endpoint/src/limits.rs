@@ -185,6 +185,7 @@ impl Addresses {
         self.admit(address, tenant, now)
     }
 
+    /// Checks, without counting, the address's limit of failed requests at one tenant. The error is the time to wait.
     fn admit(&self, address: IpAddr, tenant: &str, now: Duration) -> Result<(), Duration> {
         if self.is_empty() {
             return Ok(());
@@ -200,7 +201,8 @@ impl Addresses {
         self.charge_at(NO_TENANT, address, now);
     }
 
-    /// Counts a refused request of a client address towards its limit at the endpoints of `tenant` (namespace).
+    /// Counts a refused request of a client address towards its limit at the endpoints of `tenant` (namespace). A full
+    /// shard evicts, from a sample, the entry that would expire first.
     pub fn charge_at(&self, tenant: &str, address: IpAddr, now: Duration) {
         let key = self.key(address, tenant);
         let now = nanos(now);
@@ -249,6 +251,7 @@ impl Addresses {
         self.hasher.hash_one((network_of(address), tenant))
     }
 
+    /// Locks the shard for `key`. A shard maps keys to the time, in nanoseconds, at which their bucket is full again.
     fn shard(&self, key: u64) -> parking_lot::MutexGuard<'_, HashMap<u64, u64>> {
         let index = usize::try_from(key % 16).unwrap_or_default();
         let [first, ..] = &self.shards;

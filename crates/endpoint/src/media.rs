@@ -32,7 +32,8 @@ pub fn check(endpoint: &Endpoint, headers: &HeaderMap) -> Result<(), Problem> {
     )))
 }
 
-/// Returns the request's `Content-Type`. Some senders write it twice, which is harmless if both name the same type.
+/// Returns the request's `Content-Type`, or JSON if it has none. Some senders write the header twice. `None`: the
+/// values name different types, or aren't text.
 pub fn media_type(headers: &HeaderMap) -> Option<&str> {
     let values = headers.get_all(CONTENT_TYPE).iter();
     let mut values = values.filter(|value| !is_unspecified(value));

@@ -344,7 +344,7 @@ impl Problem {
         problem
     }
 
-    /// Changes a response status of 408 or 429 to 503, for a sender that repeats a request only after a 5xx.
+    /// Changes a response status of 408 or 429 to 503, for a sender that retries only after a 5xx.
     #[must_use]
     pub fn in_5xx(mut self) -> Self {
         let retryable = [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT];

@@ -62,7 +62,7 @@ pub fn delivery(
     let (origin, id) = if let Some(signed) = &accepted.signed_id {
         (accepted.scheme, signed.clone().into_owned())
     } else if let Some(time) = accepted.signed_time {
-        // Both are signed, so that no header gets around it.
+        // The id is made of the signed time and body, so a replayed request can't get a new id from an unsigned header.
         let [time, payload] = [time.as_bytes(), &payload.0];
         (accepted.scheme, hex(&names::digest(&[time, payload])))
     } else if let Some(key) = id_header(headers, &policy.header)? {
@@ -79,6 +79,7 @@ pub fn delivery(
         });
     };
     let key = key_for_id(ingestor, origin, &id);
+    // Some senders sign a new id for each retry, and name the event in a header. That name becomes the event's id.
     let event_name = scheme_header(accepted.event_name)?;
     let (origin, id) = event_name.map_or((origin, &*id), |name| (EVENT_ORIGIN, name));
     Ok(Delivery {
@@ -93,6 +94,7 @@ pub fn delivery(
 #[must_use]
 pub fn recognised(ingestor: &IngestorUid, event_id: &Arc<str>, headers: &HeaderMap) -> Delivery {
     let nonce = headers.get(zen::NONCE).and_then(|id| id.to_str().ok());
+    // An id is `<origin>/<id>`, or has no origin and no key. A named event gets its key from the signed nonce.
     let key = match (event_id.split_once('/'), nonce) {
         (Some((EVENT_ORIGIN, _)), Some(nonce)) => Some(key_for_id(ingestor, zen::NAME, nonce)),
         (Some((origin, id)), _) => Some(key_for_id(ingestor, origin, id)),
@@ -117,7 +119,8 @@ pub enum Changed {
     Other,
 }
 
-/// Returns how to treat this delivery if its id came before with another body.
+/// Returns how to treat this delivery if its id came before with another body: as the same event if the provider
+/// rewrites bodies on retries, as another event if the id is the provider's and unsigned, or else as a conflict.
 #[must_use]
 pub fn changed(policy: &Policy, accepted: &Accepted<'_>, delivery: &Delivery) -> Changed {
     let has_origin = |origin: &str| {
@@ -125,7 +128,7 @@ pub fn changed(policy: &Policy, accepted: &Accepted<'_>, delivery: &Delivery) ->
         id.is_some_and(|id| id.starts_with('/'))
     };
     let is_provider_id = has_origin(accepted.scheme);
-    // GitLab names deliveries in the header that is looked at by default.
+    // GitLab's own id header is also the default idempotency header, so its ids have the origin `header`.
     let is_provider_header = accepted
         .unsigned_id
         .is_some_and(|name| policy.header == name);
@@ -156,6 +159,7 @@ pub fn with_body(ingestor: &IngestorUid, event_id: &str, payload: &PayloadDigest
     }
 }
 
+/// Returns the key that detects a repeated delivery of `id`. `origin` is the id's source: a scheme, header or content.
 fn key_for_id(ingestor: &IngestorUid, origin: &str, id: &str) -> KeyHash {
     digest_key(&[ingestor.0.as_bytes(), origin.as_bytes(), id.as_bytes()])
 }

@@ -169,8 +169,9 @@ impl Table {
         self.shards.get_mut(index).map(Arc::make_mut)
     }
 
-    /// Adds a route, or replaces the one at the same path. With `spec.placement`, the route gets a second entry
-    /// under its Ingestor's name, by which events from other regions find it.
+    /// Adds a route, or replaces the one at the same path, and counts the routes that need mutual TLS. With
+    /// `spec.placement`, the route gets a second entry under its Ingestor's name, by which events from other regions
+    /// find it.
     pub fn put(&mut self, path: Arc<str>, route: Arc<Route>) {
         self.mtls_routes += usize::from(route.endpoint.mutual);
         let by_name = Arc::clone(&route);
@@ -293,8 +294,8 @@ pub fn location(namespace: &str, name: &str) -> String {
 }
 
 impl Spec {
-    /// Returns the path, in the Kubernetes API, of the Observation that an event will become. `None`: it isn't
-    /// known beforehand.
+    /// Returns the path, in the Kubernetes API, of the Observation that an event will become. `None`: the Observation's
+    /// name can't be predicted from the event's id (`named` is false).
     #[must_use]
     pub fn location(&self, event_id: &str) -> Option<String> {
         self.named.then(|| self.observation(event_id)).flatten()

@@ -24,7 +24,7 @@ impl Tenant {
         Self::default().with(allowance)
     }
 
-    /// Returns the same tenant with other limits. An unchanged rate limit keeps its count of requests.
+    /// Returns the same tenant with other limits. A token bucket whose rate is unchanged keeps its state.
     #[must_use]
     pub fn with(&self, allowance: Allowance) -> Self {
         let quota = allowance.rate;

@@ -81,7 +81,7 @@ impl WatchHealth {
         gate: Gate,
         tasks: &Tasks,
     ) {
-        // A gateway that doesn't watch Ingestors everywhere may have no rights elsewhere.
+        // A gateway that watches only some namespaces may lack the right to list Ingestors in the whole cluster.
         let api: Api<Ingestor> = match options.namespaces.first() {
             Some(namespace) => Api::namespaced(client, namespace),
             None => Api::all(client),
@@ -92,7 +92,8 @@ impl WatchHealth {
         });
     }
 
-    /// Shuts `gate` while the API server's refusal lasts longer than the grace period, and keeps it open otherwise.
+    /// Fails the readiness check `gate` while the API server has refused the watch of Ingestors for longer than the
+    /// grace period. A gateway that has never listed them gets no grace period.
     async fn run(&self, api: Api<Ingestor>, gate: Gate) {
         let mut refusal = self.refusal.subscribe();
         loop {
@@ -121,6 +122,7 @@ impl WatchHealth {
         }
     }
 
+    /// Lists Ingestors until the API server allows it, and then clears the recorded refusal.
     async fn poll_until_allowed(&self, api: &Api<Ingestor>) {
         let first_item = ListParams::default().limit(1);
         loop {

@@ -66,7 +66,7 @@ impl Activity {
         protocol: Protocol,
         first_byte_at: Option<Instant>,
     ) -> Self {
-        // HTTP/2 begins with a preface that is due at once.
+        // An HTTP/2 client must send its preface at once, so the header timeout applies from the start.
         let is_reading_header = first_byte_at.is_some() || protocol == Protocol::Http2;
         Self {
             opened_at: first_byte_at.unwrap_or_else(|| clock.instant()),
@@ -99,23 +99,23 @@ impl Activity {
         self.phase_start_millis.store(now, Ordering::Relaxed);
     }
 
-    /// Records that a request begins on the connection. If the request is `chunked`, also checks its raw header for
-    /// request smuggling.
+    /// Counts a request as in flight until the returned guard is dropped, and clears the buffer with its raw HTTP/1
+    /// header. For a `chunked` HTTP/1 request, also returns the result of checking that header for request smuggling.
     pub(super) fn begin_request(
         self: &Arc<Self>,
         method: &str,
         chunked: bool,
     ) -> (InFlight, Option<Framing>) {
         self.requests.fetch_add(1, Ordering::Relaxed);
-        let framing = self.raw_header.as_ref().and_then(|raw_header| {
+        let mut framing = None;
+        if let Some(raw_header) = &self.raw_header {
             self.is_reading_header.store(false, Ordering::Relaxed);
             let mut raw_header = raw_header.lock();
-            let framing = chunked.then(|| framing::check(&raw_header, method));
+            framing = chunked.then(|| framing::check(&raw_header, method));
             raw_header.clear();
             // A connection may idle for long after a large request.
             raw_header.shrink_to(IDLE_CAPACITY);
-            framing
-        });
+        }
         (InFlight(Arc::clone(self)), framing)
     }
 
@@ -133,6 +133,8 @@ impl Activity {
         }
     }
 
+    /// Buffers the bytes that arrive between requests as the next raw header. The first of them starts the header
+    /// timeout.
     fn record_http1_read(&self, bytes: &[u8], raw_header: &Mutex<Vec<u8>>) {
         if bytes.is_empty() || self.requests.load(Ordering::Relaxed) > 0 {
             return;
@@ -173,7 +175,7 @@ impl Activity {
         limit
             .checked_sub(Duration::from_millis(spent_millis))
             .filter(|remaining| !remaining.is_zero())
-            // A header may begin at any moment, so a long sleep is cut.
+            // A header may begin at any moment, so the next check must come well within the header timeout.
             .map(|remaining| remaining.min(header_timeout / 2))
     }
 }
@@ -183,7 +185,7 @@ impl Drop for InFlight {
         let activity = &self.0;
         activity.start_phase();
         activity.requests.fetch_sub(1, Ordering::Relaxed);
-        // Only HTTP/2 connections wait for it.
+        // Only HTTP/2 connections, which keep no raw header, wait for their first response before a shutdown.
         if activity.raw_header.is_none() {
             activity.first_response.cancel();
         }

@@ -57,7 +57,7 @@ impl ResponseFormat {
         let form = "application/x-www-form-urlencoded";
         let is_form =
             || media::essence(content_type).is_some_and(|name| name.eq_ignore_ascii_case(form));
-        // Their other requests are events, and come as JSON.
+        // Slack and Twilio send commands, messages and calls as forms. Their JSON requests get the usual response.
         match scheme {
             "slack" if is_form() => Self::Chat,
             "twilio" if is_form() => Self::TwiMl,
@@ -196,6 +196,8 @@ impl Responder {
         response
     }
 
+    /// Builds a response from the common headers. Their placeholders for `Content-Type` and `Location` are set or
+    /// removed.
     fn response(
         &self,
         status: StatusCode,

@@ -128,15 +128,21 @@ impl BodyMemory {
     /// Counts `bytes` more for this body, and refuses the request if that exceeds one of the limits.
     fn grow(&mut self, bytes: usize) -> Result<(), Problem> {
         self.bytes += bytes;
-        let add_to = |counter: &ByteCounter| counter.add(bytes);
-        let is_exceeded = self.counters().map(|counter| counter.is_some_and(add_to));
-        let why = match is_exceeded {
-            [true, _, _] => "too many bodies are being read; try again",
-            [_, true, _] => "too many bodies of this address are being read; try again",
-            [_, _, true] => "too many bodies for this namespace are being read; try again",
-            _ => return Ok(()),
-        };
-        Err(Kind::Overloaded.because(why))
+        let reasons = [
+            "too many bodies are being read; try again",
+            "too many bodies of this address are being read; try again",
+            "too many bodies for this namespace are being read; try again",
+        ];
+        let mut first_reason = None;
+        // Every counter must count the bytes, even after one has exceeded its limit, because `drop` subtracts from all.
+        for (counter, reason) in self.counters().into_iter().zip(reasons) {
+            let Some(counter) = counter else { continue };
+            let is_exceeded = counter.add(bytes);
+            if is_exceeded && first_reason.is_none() {
+                first_reason = Some(reason);
+            }
+        }
+        first_reason.map_or(Ok(()), |reason| Err(Kind::Overloaded.because(reason)))
     }
 
     /// Returns the counters of all bodies, of this body's client, and of its tenant.
@@ -177,14 +183,15 @@ pub(super) async fn read(
         .unwrap_or_else(|_| Err(Kind::Timeout.because("the body did not come in time")))
 }
 
-/// Reads a body as [`read`] does, but without a time limit.
+/// Reads a body of at most `max` bytes, without a time limit. Without a `memory` reservation, the bytes are only
+/// counted and dropped. With `may_borrow`, a body that comes in one frame isn't copied.
 async fn collect(
     mut body: impl Body<Data = Bytes, Error: Display> + Unpin,
     may_borrow: bool,
     max: usize,
     mut memory: Option<BodyMemory>,
 ) -> Result<Payload, Problem> {
-    // Where nothing is declared, it may be as long as allowed.
+    // A body without a declared length may be as long as the limit.
     let declared_len = body.size_hint().exact();
     let expected_len = declared_len.and_then(|length| usize::try_from(length).ok());
     let expected_len = expected_len.unwrap_or(max);

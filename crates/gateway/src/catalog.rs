@@ -163,8 +163,8 @@ impl Catalog {
         }
     }
 
-    /// Returns what the gateway must do, such as use a new routing table, because of the inputs since the last
-    /// call.
+    /// Recomputes the routes and status facts of the Ingestors that have changed since the last call. Returns what the
+    /// gateway must do: call the journal, use a new routing table, and start or stop watches of keys.
     #[must_use]
     pub fn settle(&mut self) -> Settled {
         let mut settled = Settled::default();
@@ -188,8 +188,8 @@ impl Catalog {
             let Some(entry) = self.entries.get_mut(&name) else {
                 continue;
             };
-            // A gateway that starts serves what it knows of the journal before it has read namespaces. For
-            // that moment each endpoint is a tenant of its own.
+            // A starting gateway serves stored specs before it has read the namespaces. Until then, each endpoint gets
+            // the default limits for itself.
             let tenant = namespace.map_or_else(
                 || Arc::new(Tenant::new(self.default_allowance)),
                 |namespace| Arc::clone(&namespace.tenant),
@@ -351,6 +351,7 @@ impl Catalog {
         self.dirty.insert(name);
     }
 
+    /// Removes an Ingestor, parsable or not, and queues the removal of its route and of its data in the journal.
     fn delete_ingestor(&mut self, name: &Name) {
         self.release_claim_and_references(name);
         self.storing_spec.remove(name);
@@ -397,6 +398,7 @@ impl Catalog {
         }
     }
 
+    /// Returns whether the Ingestor is the oldest of those that want the same endpoint path.
     fn owns_its_path(&self, name: &Name) -> bool {
         let claim = self.entries.get(name).and_then(Entry::claim);
         let claims = claim.and_then(|path| self.claims.get(&path));
@@ -421,11 +423,14 @@ impl Catalog {
         self.namespaces.insert(name, Namespace { uid, tenant });
     }
 
+    /// Stores the content of a Secret, `ConfigMap` or URL, and marks the Ingestors that take keys from it as dirty.
     fn put_key_object(&mut self, kind: Holder, name: Name, read: SecretRead) {
         let users = self.key_objects.get_mut(kind).put(name, read);
         self.dirty.extend(users);
     }
 
+    /// Stores a full list of the Secrets or `ConfigMap`s of a namespace, and marks the Ingestors that use them as
+    /// dirty.
     fn list_key_objects(
         &mut self,
         kind: Holder,

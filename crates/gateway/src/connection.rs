@@ -208,8 +208,8 @@ async fn serve_http(
                 .writev(false)
                 .max_buf_size(MAX_RAW_HEADER)
                 .serve_connection(watched, service);
-            // An answer tells the client to close the connection, so that none of its requests meets one
-            // that is closed. What still idles when the gateway accepts no more is closed then.
+            // While the gateway terminates, responses say `Connection: close`, so no request races with a closing
+            // connection. Connections that are still idle are closed when the drain begins.
             let shutdown = shared.draining.cancelled();
             let graceful = http1::Connection::graceful_shutdown;
             drive(&shared, &activity, slot, connection, shutdown, graceful).await;
@@ -225,7 +225,8 @@ async fn serve_http(
                 .keep_alive_interval(PING_INTERVAL)
                 .keep_alive_timeout(limits.body_timeout)
                 .serve_connection(watched, service);
-            // GOAWAY lets the client finish what it has begun, also what is on its way.
+            // GOAWAY lets the client finish its requests in flight. A new connection gets one response first, unless
+            // the drain begins.
             let shutdown = async {
                 shared.leaving.cancelled().await;
                 tokio::select! {
@@ -277,6 +278,7 @@ async fn drive<C: Future<Output = hyper::Result<()>>>(
     }
 }
 
+/// Passes a request to the handler, with what only its connection knows, such as the client's certificates.
 async fn serve_request(
     shared: Arc<Shared>,
     activity: Arc<Activity>,

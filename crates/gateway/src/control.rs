@@ -110,10 +110,11 @@ impl ControlLoop {
             if let Some(input) = first {
                 self.catalog.apply(input);
             }
+            // Inputs that are ready already are applied too, so that one new routing table covers them all.
             for _ in 0..MAX_BATCH {
-                let journaled = self.journal_calls.next().now_or_never().flatten();
-                let Some(input) = journaled.flatten().or_else(|| self.inputs.try_recv().ok())
-                else {
+                let finished_call = self.journal_calls.next().now_or_never().flatten();
+                let journal_result = finished_call.flatten();
+                let Some(input) = journal_result.or_else(|| self.inputs.try_recv().ok()) else {
                     break;
                 };
                 self.catalog.apply(input);
@@ -169,6 +170,8 @@ impl ControlLoop {
         }
     }
 
+    /// Starts to store a decision spec, or to remove a deleted Ingestor's data. The result returns to the catalog as an
+    /// input.
     fn start_journal_call(&self, action: Action) {
         let log = Arc::clone(&self.log);
         let work: BoxFuture<'static, Option<Input>> = match action {
@@ -229,15 +232,16 @@ impl ControlLoop {
             Holder::ConfigMap => watch::keys::<ConfigMap>(client, key, sender, queue).boxed(),
             Holder::Url => fetcher.refresh_regularly(key, sender, queue).boxed(),
         };
-        // It is stopped even while it sends: what it has read must not arrive after what its successor reads.
+        // The task is cancelled even in the middle of a send, so that its stale values can't arrive after those of a
+        // newer watch.
         let stop = tasks.token().child_token();
         let watching = stop.clone().run_until_cancelled_owned(watching).map(drop);
         tasks.spawn(task_name, watching);
         KeyWatch { stop, rereads }
     }
 
-    /// Tells the journal, once after the start, which Ingestors were deleted while no gateway ran. A gateway that
-    /// serves only some namespaces doesn't do this for the Ingestors of other namespaces.
+    /// Removes from the journal, once after the start, the Ingestors that were deleted while the gateway was down. Only
+    /// Ingestors of the watched namespaces are removed.
     fn forget_orphans(&mut self) {
         if self.has_forgotten_orphans || !self.catalog.listed() {
             return;

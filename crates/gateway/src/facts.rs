@@ -53,7 +53,8 @@ struct ReportedFacts {
 }
 
 impl ReportedFacts {
-    /// Replaces an Ingestor's facts. `None`: the Ingestor was deleted.
+    /// Replaces the facts for an Ingestor's status, and marks them as changed for the cores. `None`: the Ingestor was
+    /// deleted.
     fn put(&mut self, ingestor: IngestorUid, facts: Option<Facts>) {
         self.changes.note(&ingestor);
         self.full_shares.remove(&ingestor);
@@ -81,6 +82,8 @@ impl FactTable {
         }
     }
 
+    /// Stores the facts from which cores write Ingestors' statuses, and wakes the readers. `None`: the Ingestor was
+    /// deleted.
     pub(super) fn update(&self, changed: Vec<(IngestorUid, Option<Facts>)>) {
         if changed.is_empty() {
             return;
@@ -103,6 +106,7 @@ impl FactTable {
         self.modify(ingestor, |facts| facts.single = single);
     }
 
+    /// Changes the facts for an Ingestor's status if the Ingestor is known, and wakes the readers.
     fn modify(&self, ingestor: &IngestorUid, change: impl FnOnce(&mut Facts)) {
         let mut state = self.state.write();
         if let Some(mut facts) = state.facts.get(ingestor).cloned() {
@@ -202,8 +206,8 @@ impl FactTable {
         }
     }
 
-    /// Returns whether less than an eighth of the Ingestor's share of the journal is free. From the first refused
-    /// event on, the share counts as full for so long.
+    /// Returns whether less than an eighth of the Ingestor's share of the journal is free. After a refused event, the
+    /// status reports the share as full until this is false.
     fn is_share_full(&self, ingestor: &IngestorUid) -> bool {
         let share = self.endpoints.share(ingestor);
         share.used > share.limit / 8 * 7
@@ -215,6 +219,7 @@ impl FactTable {
 }
 
 impl FactSource for FactTable {
+    /// Returns the facts for an Ingestor's status, with the current counts of refused requests.
     fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
         let state = self.state.read();
         let mut facts = state.facts.get(ingestor)?.clone();
@@ -231,6 +236,7 @@ impl FactSource for FactTable {
         ingestors.into_iter().filter_map(with_facts).collect()
     }
 
+    /// Returns the next cursor, and the status facts of the Ingestors that have changed since `cursor`.
     fn since(&self, cursor: Cursor) -> (Cursor, Since<(IngestorUid, Option<Facts>)>) {
         self.refresh_full_shares();
         self.report_refusals();

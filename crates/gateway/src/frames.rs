@@ -52,6 +52,7 @@ impl FrameScanner {
         }
     }
 
+    /// Returns whether the client is in the middle of the HTTP/2 preface or of a request's header.
     pub(super) const fn is_within_header(&self) -> bool {
         self.preface_len < PREFACE.len() || self.header_flags.is_some()
     }

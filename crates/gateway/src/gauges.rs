@@ -66,13 +66,12 @@ impl Collector for LoadGauges {
         let free_permits = self.waiters.available_permits();
         let waiting = self.max_waiters.saturating_sub(free_permits);
         let levels = [self.bodies.used_bytes(), self.addresses.len(), waiting];
-        let gauges = self.gauges().into_iter().zip(levels);
-        gauges
-            .flat_map(|(gauge, level)| {
-                gauge.set(i64::try_from(level).unwrap_or(i64::MAX));
-                gauge.collect()
-            })
-            .collect()
+        let mut families = Vec::new();
+        for (gauge, level) in self.gauges().into_iter().zip(levels) {
+            gauge.set(i64::try_from(level).unwrap_or(i64::MAX));
+            families.extend(gauge.collect());
+        }
+        families
     }
 }
 
@@ -91,10 +90,9 @@ pub(super) struct RefusalCounters {
 
 impl RefusalCounters {
     pub(super) fn new(facts: Arc<FactTable>) -> prometheus::Result<Self> {
-        let described = Self::counters()?;
         Ok(Self {
             facts,
-            descriptions: described,
+            descriptions: Self::counters()?,
         })
     }
 
@@ -121,6 +119,7 @@ impl Collector for RefusalCounters {
         self.descriptions.iter().flat_map(Collector::desc).collect()
     }
 
+    /// Builds new counters for each scrape, because the set of endpoints with the most refusals changes.
     fn collect(&self) -> Vec<MetricFamily> {
         let Ok([rejected, accepted]) = Self::counters() else {
             return Vec::new();

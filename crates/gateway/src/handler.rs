@@ -139,8 +139,8 @@ impl From<Problem> for Refusal {
 }
 
 impl Shared {
-    /// Counts a request that the HTTP library refused because it couldn't parse it. Behind a proxy, the client is
-    /// unknown, so the refusal counts for the proxy's address.
+    /// Counts a request that the HTTP library couldn't parse, in the metrics and against the limit of failed requests
+    /// of `peer`. The headers are unknown, so behind a proxy the proxy's address is charged.
     pub(super) fn count_unparsable(&self, kind: Kind, peer: IpAddr) {
         self.metrics.count_rejected(kind);
         if kind.charges_address() {
@@ -200,8 +200,8 @@ impl Shared {
                     self.delay_response().await;
                 }
                 self.log_refusal(&refusal, &head, client, &request_id);
-                // The rest of an unread body could be taken for the next request, so the connection
-                // ends. The sender is told, and sends nothing more over it.
+                // The rest of an unread body could be mistaken for the next request, so the response closes the
+                // connection.
                 let is_last = is_leaving
                     || origin.has_unread_body.load(Ordering::Relaxed)
                     || matches!(kind, Kind::Malformed | Kind::HeadersTooLarge);
@@ -214,8 +214,8 @@ impl Shared {
         }
     }
 
-    /// Records for a connection whether its request was accepted. After the first accepted event, the client's
-    /// address counts as honest, and its next connections are served normally.
+    /// Records the request's outcome in the score that moves a connection to the slow lane (the thread for refused
+    /// senders). A connection's first accepted event clears its address's count of connections without events.
     fn update_score(&self, outcome: &Result<Reply, Refusal>, origin: Origin<'_>) {
         let is_rate_limit = |kind| matches!(kind, Kind::EndpointLimited | Kind::TenantLimited);
         let outcome = match outcome {
@@ -249,7 +249,8 @@ impl Shared {
         } else {
             return self.responder.healthy(envelope);
         };
-        self.responder.problem(&problem, None, envelope)
+        let allowed_methods = None;
+        self.responder.problem(&problem, allowed_methods, envelope)
     }
 
     /// Checks a request, reads its body, and answers it as a provider's validation request or stores it as an
@@ -280,13 +281,8 @@ impl Shared {
         };
         let refusal_at_route = |problem| Refusal::at(&route, problem);
         let payload = self.read_body(head, body, client, origin, &route).await;
-        let reply = self.reply(
-            head,
-            &route,
-            payload.map_err(refusal_at_route)?,
-            client,
-            pending,
-        );
+        let payload = payload.map_err(refusal_at_route)?;
+        let reply = self.reply(head, &route, payload, client, pending);
         reply.await.map_err(refusal_at_route)
     }
 
@@ -301,7 +297,7 @@ impl Shared {
     ) -> Result<Payload, Problem> {
         let max = self.intake.max_body(route);
         let timeout = self.options.limits.body_timeout;
-        // Where even the client is a trusted proxy, the body counts only against the whole budget.
+        // A trusted proxy that names no other client is exempt from the memory limit for one address.
         let is_proxy = address::within(&self.options.trusted_proxies, client);
         let namespace = &route.endpoint.namespace;
         let is_handshake =

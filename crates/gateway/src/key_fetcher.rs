@@ -158,7 +158,7 @@ impl KeyFetcher {
             return Some(Arc::clone(state));
         }
         let now = self.clock.instant();
-        // Drops the entries that nobody uses and whose answer is old.
+        // An entry is dropped if nobody uses it, its response is old, and it holds no certificate.
         urls.retain(|_, state| {
             let is_recent = |result: &FetchResult| {
                 now.saturating_duration_since(result.fetched_at) < MIN_FETCH_INTERVAL
@@ -200,8 +200,7 @@ impl KeyFetcher {
             return result.clone();
         }
         let old_body = last.as_ref().and_then(|result| result.body.clone());
-        // If the caller gives up while it waits, this answer stays, so that the next caller doesn't ask again
-        // at once.
+        // A timeout is recorded in advance. If the caller is cancelled, the next one then doesn't fetch again at once.
         *last = Some(FetchResult {
             fetched_at: now,
             body: old_body.clone(),
@@ -267,15 +266,15 @@ impl KeyFetcher {
         let mut schedule = RefreshSchedule::default();
         let mut reported = None;
         loop {
-            // An answer that another namespace has just got will do. It must be younger than the wait, so that
-            // the URL is really asked again after a failure.
+            // A response that another namespace has just fetched is reused. It must be younger than the retry delay, so
+            // that a retry really requests the URL.
             let wait = schedule.next_fetch_in(self.clock.instant());
             let max_age = wait.min(MIN_FETCH_INTERVAL) / 2;
             let mut fetching = pin!(self.fetch_if_older(&state, &url, max_age));
             let result = tokio::select! {
                 biased;
                 result = fetching.as_mut() => result,
-                // A host that is silent must not keep the gateway from being ready for others.
+                // An unresponsive host must not keep the gateway unready, so a failure is reported for the time being.
                 () = tokio::time::sleep(MAX_STARTUP_WAIT), if reported.is_none() => {
                     let silent = Err("it has not answered yet".to_owned());
                     if report(&silent).await.is_err() {
@@ -300,7 +299,7 @@ impl KeyFetcher {
             }
             tokio::select! {
                 () = tokio::time::sleep(schedule.next_fetch_in(now)) => {}
-                // A request has fetched newer ones.
+                // A sender's request has caused a fetch of newer keys.
                 () = state.keys_changed.notified() => {}
                 // The catalog has forgotten the keys meanwhile, and needs them again.
                 () = rereads.wait() => {

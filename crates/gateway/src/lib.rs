@@ -386,6 +386,7 @@ impl Handle {
         self.shared.draining.clone()
     }
 
+    /// Returns what the gateway knows about each Ingestor. Cores write it into the Ingestor's status.
     #[must_use]
     pub fn facts(&self) -> Arc<dyn FactSource> {
         Arc::<FactTable>::clone(&self.shared.intake.facts)
@@ -418,8 +419,8 @@ impl Handle {
         })
     }
 
-    /// Announces that the gateway will stop, and accepts events for the time `notice` longer. Load balancers notice
-    /// it in time, and clients are told to close their connections. The gateway becomes unready at once.
+    /// Makes the gateway unready, tells clients to close their connections, and waits for `delay`. Events are still
+    /// accepted, so that load balancers have time to stop sending.
     pub async fn leave(&self, notice: Duration) {
         self.gate.shut("draining");
         self.shared.leaving.cancel();
@@ -438,7 +439,8 @@ impl Handle {
             return;
         }
         self.abort.cancel();
-        // The listener only has to drop what it owns; it can't hang, and may be gone already.
+        // This wait is short, because the listener only drops its connections. An error means that it has already
+        // ended.
         drop(ended.wait_for(|ended| *ended).await);
     }
 }

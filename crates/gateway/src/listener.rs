@@ -99,7 +99,7 @@ impl Listener {
                 }
             }
         }
-        // Also when the process stops without a drain, the requests under way are answered.
+        // Requests in progress are finished even if the process stops without a drain.
         shared.leaving.cancel();
         shared.draining.cancel();
         drop(self.socket);
@@ -123,13 +123,15 @@ impl Listener {
 }
 
 impl Dispatcher {
-    /// Prepares the accepted connection of a client to be served.
+    /// Creates the future that serves an accepted connection. The connection starts in the slow lane (the thread for
+    /// refused senders) if its address has lately opened too many connections that brought no accepted event.
     fn prepare(&self, stream: TcpStream, peer: IpAddr, slot: Slot<IpAddr>) -> MovableConnection {
         let shared = Arc::clone(&self.shared);
         let is_proxy = address::within(&shared.options.trusted_proxies, peer);
         let now = shared.intake.uptime();
         let is_slow = shared.fruitless_addresses.check(peer, now).is_err();
-        let score = Arc::new(SenderScore::new(!is_proxy, is_slow));
+        let is_scored = !is_proxy;
+        let score = Arc::new(SenderScore::new(is_scored, is_slow));
         let wants_certificate = shared.intake.table.load().asks_clients();
         let tls = self.certificates.as_ref();
         let tls =

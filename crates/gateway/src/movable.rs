@@ -38,8 +38,8 @@ impl MovableConnection {
         self.score.is_slow()
     }
 
-    /// Serves the connection until it ends, and returns `None`. Returns the connection earlier if it must move to
-    /// the slow lane, or may leave it. `slow_lane` is set while it runs there.
+    /// Serves the connection until it ends, and returns `None`. Returns the connection earlier if it must move to or
+    /// from the slow lane (the thread for refused senders). `slow_lane` is set while it runs there.
     pub(super) async fn run(mut self, slow_lane: Option<SlowLaneGuard>) -> Option<Self> {
         let ended = poll_fn(|cx| {
             let ended = self.connection.as_mut().poll(cx).is_ready();

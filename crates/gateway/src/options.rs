@@ -53,6 +53,7 @@ pub struct Limits {
     pub connections_per_address: usize,
     /// Maximum number of HTTP/2 streams at once on one connection.
     pub streams: u32,
+    /// Maximum number of header fields of a request.
     pub headers: usize,
     /// Maximum size of a request's header, in bytes.
     pub header_bytes: usize,
@@ -238,7 +239,7 @@ impl Options {
             allow_plain_http: gateway.allow_plain_http,
             public_url: gateway.public_url.clone(),
             trusted_proxies: gateway.trusted_proxies.clone(),
-            // A name that can't be one was refused with the configuration.
+            // The configuration has already refused an invalid header name.
             client_cert_header: header.and_then(|name| name.parse().ok()),
             fetch: fetch::Options {
                 allowed: gateway.fetch_allow.clone(),
@@ -266,7 +267,11 @@ impl Options {
             refuse("listen", rule);
         }
         self.limits.check(refuse);
-        invalid.is_empty().then_some(()).ok_or(invalid)
+        if invalid.is_empty() {
+            Ok(())
+        } else {
+            Err(invalid)
+        }
     }
 }
 

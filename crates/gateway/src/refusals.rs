@@ -102,15 +102,15 @@ impl RefusalLog {
         now: Duration,
         may_log: impl Fn() -> bool,
     ) -> Vec<Unlogged> {
-        let entries = self.entries.values_mut();
-        let due_entries = entries
-            .filter(|entry| entry.unlogged > 0 && !entry.was_logged_lately(now) && may_log());
-        let logged = due_entries.map(|entry| {
-            entry.last_logged = Some(now);
-            let (last, count) = (entry.requests(), std::mem::take(&mut entry.unlogged));
-            Unlogged { last, count }
-        });
-        logged.collect()
+        let mut to_log = Vec::new();
+        for entry in self.entries.values_mut() {
+            if entry.unlogged > 0 && !entry.was_logged_lately(now) && may_log() {
+                entry.last_logged = Some(now);
+                let (last, count) = (entry.requests(), std::mem::take(&mut entry.unlogged));
+                to_log.push(Unlogged { last, count });
+            }
+        }
+        to_log
     }
 
     pub(super) fn count(&self) -> u64 {

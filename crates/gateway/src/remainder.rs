@@ -58,10 +58,11 @@ impl Body for DrainOnDrop {
 }
 
 impl Drop for DrainOnDrop {
+    /// Discards the unread rest of an HTTP/2 body in a task. A stream reset would make some clients lose the response.
     fn drop(&mut self) {
         let unread = self.body.take().filter(|body| !body.is_end_stream());
         if let (true, Some(body), Ok(_)) = (self.is_http2, unread, Handle::try_current()) {
-            // As the library's own tasks, it ends with the connection. Without a runtime, the process is ending.
+            // The task ends with the connection, like hyper's own tasks. Without a runtime, the process is exiting.
             TokioExecutor::new().execute(drain(body));
         }
     }

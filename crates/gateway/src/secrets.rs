@@ -141,6 +141,7 @@ impl References {
         }
     }
 
+    /// Records whether a watch must run, and remembers a change for [`References::turned`].
     fn set_needed(&mut self, key: WatchKey, needed: bool) {
         let changed = if needed {
             self.watches.insert(key.clone())
@@ -182,7 +183,7 @@ impl References {
 
     /// Returns whether each Secret of a namespace has a watch of its own if `count` Secrets are referenced.
     fn is_watched_by_name(&self, namespace: &str, count: usize) -> bool {
-        // URLs have nothing in common that could be watched.
+        // URLs can't be watched as a group, so each has its own task.
         let named = self.kind == Holder::Url || self.by_name_only.contains(namespace);
         count <= MAX_NAMED_WATCHES || named
     }

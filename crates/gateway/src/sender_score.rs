@@ -37,8 +37,8 @@ pub(super) enum Outcome {
 }
 
 impl Outcome {
-    /// Returns a connection's debt after a request with this outcome. From [`SLOW_LANE_THRESHOLD`] on, the
-    /// connection is served in the slow lane.
+    /// Returns a connection's penalty after a request with this outcome. From [`SLOW_LANE_THRESHOLD`] on, the
+    /// connection is served by the thread for refused senders (the slow lane).
     const fn next_debt(self, debt: u32) -> u32 {
         match self {
             Self::Accepted if debt <= SLOW_LANE_THRESHOLD => 0,

@@ -81,7 +81,8 @@ impl TurnTimer {
 }
 
 impl SlowLane {
-    /// Starts the thread for refused senders with its Tokio runtime. `connections` counts the connections on it.
+    /// Starts the low-priority thread for refused senders. The thread sleeps whenever it runs out of work, which limits
+    /// its CPU time. `connections` counts the connections on it.
     pub(super) fn start(clock: Arc<dyn Clock>, connections: IntGauge) -> io::Result<Self> {
         let turn = Arc::new(TurnTimer {
             created_at: clock.instant(),
@@ -91,7 +92,7 @@ impl SlowLane {
         let (on_unpark, on_park) = (Arc::clone(&turn), Arc::clone(&turn));
         let runtime = Builder::new_current_thread()
             .enable_all()
-            // Sockets are looked at between turns alone.
+            // The runtime polls sockets only when it has run out of work, and not between tasks.
             .event_interval(u32::MAX)
             .on_thread_unpark(move || on_unpark.begin())
             .on_thread_park(move || std::thread::sleep(pause_after(on_park.elapsed())))

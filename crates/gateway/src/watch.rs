@@ -270,8 +270,8 @@ pub(super) async fn keys<K: KeyObject>(
     while let Ok(()) = follow_secrets(&api, &config, &key, &sender, &rereads).await {}
 }
 
-/// Reports the changes of Secrets that a watch sees to the gateway's catalog of Ingestors, until everything must be
-/// listed again. Fails when the catalog is gone.
+/// Reports the changes of Secrets or `ConfigMap`s that one watch sees to the catalog, and reads the newly referenced
+/// objects in `rereads`. Returns `Ok` when the watch must restart with a new list. Fails when the catalog is gone.
 async fn follow_secrets<K: KeyObject>(
     api: &Api<K>,
     config: &watcher::Config,
@@ -288,8 +288,7 @@ async fn follow_secrets<K: KeyObject>(
     loop {
         let change = tokio::select! {
             biased;
-            // A list that is under way is finished first, else a stream of new Ingestors would keep
-            // every list from its end.
+            // Rereads wait for the first list. Otherwise a stream of new Ingestors could restart that list for ever.
             () = rereads.wait(), if has_listed => {
                 tokio::time::sleep(RELIST_DELAY).await;
                 let names = rereads.take();
@@ -339,7 +338,8 @@ async fn follow_secrets<K: KeyObject>(
 /// Reads one Secret of a namespace with a request of its own. Returns its content, with the resource version at
 /// which it was read. `None`: it can't be read this way.
 async fn read_one<K: KeyObject>(api: &Api<K>, name: &str) -> Option<(u64, SecretRead)> {
-    // A list, because whoever may watch may list, and because a list has a version even if the Secret is missing.
+    // This is a list instead of a get: the watch already needs the right to list, and a list has a resource version
+    // even if the Secret is missing.
     let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
     let list = api.list(&by_name).await.ok()?;
     let version = list.metadata.resource_version?.parse().ok()?;

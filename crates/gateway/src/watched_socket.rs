@@ -144,6 +144,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for WatchedSocket<S> {
         Pin::new(&mut self.socket).poll_flush(cx)
     }
 
+    /// Closes the write half. If a request's body is unread, then discards input for a while (lingering close), so that
+    /// the client gets the response instead of a reset.
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.linger.is_none() {
             ready!(Pin::new(&mut self.socket).poll_shutdown(cx))?;

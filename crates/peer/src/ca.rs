@@ -93,7 +93,7 @@ fn date_after(now: Millis, days: i32) -> Option<(i32, u8, u8)> {
 /// Sets the expiry of a certificate to `days` after `now`. Its validity begins in the past, so that a peer with a
 /// slow clock accepts it.
 fn set_expiry(params: &mut CertificateParams, now: Millis, days: i32) {
-    // A day more, since certificates end at midnight.
+    // One day is added, because the certificate expires at the start of that date.
     if let Some((year, month, day)) = date_after(now, days + 1) {
         params.not_after = rcgen::date_time_ymd(year, month, day);
     }
@@ -152,7 +152,7 @@ impl Authority {
         (key, key_pem): (PathBuf, &str),
     ) -> Result<Self, Error> {
         let key_pair = KeyPair::from_pem(key_pem);
-        // The library would sign with any key, and no peer would take what comes out.
+        // rcgen doesn't check that the key matches the certificate, and peers would refuse what a wrong key signs.
         let public_key = key_pair.as_ref().map(KeyPair::subject_public_key_info);
         if public_key.is_ok_and(|public_key| !expiry::has_key(certificate_pem, &public_key)) {
             return Err(Error::OtherKey { certificate, key });

@@ -66,7 +66,7 @@ pub async fn open(
         reason,
         source,
     };
-    // It is usual that a peer isn't there, so that isn't logged.
+    // An unreachable or slow peer is common, so it isn't logged.
     let is_unusual = !matches!(reason, Reason::Unreachable | Reason::Slow);
     if is_unusual && credentials.should_log(address, reason) {
         let error = &error as &dyn std::error::Error;
@@ -95,7 +95,7 @@ async fn handshake(
 }
 
 fn endpoint() -> Endpoint {
-    // TLS is done by the connector, so the scheme must be the one without it.
+    // The scheme is `http`, because the connector does TLS itself. The host is a placeholder.
     Endpoint::from_static("http://peer.zen-fabric.invalid")
         .http2_keep_alive_interval(KEEP_ALIVE)
         .keep_alive_timeout(KEEP_ALIVE)

@@ -84,9 +84,11 @@ impl PeerIdentity {
         };
         let text = identity.to_string();
         let parsed: Self = text.parse()?;
-        (parsed == identity)
-            .then_some(identity)
-            .ok_or_else(|| NotAnIdentity(shortened(&text)))
+        // A name with a `/` could give a valid URI of another identity.
+        if parsed != identity {
+            return Err(NotAnIdentity(shortened(&text)));
+        }
+        Ok(identity)
     }
 
     /// Returns the identity of a core or gateway from the URIs of its certificate. There must be exactly one. URIs

@@ -41,7 +41,7 @@ impl<T> Pending<T> {
         for (address, _) in &self.handshakes {
             *counts.entry(*address).or_default() += 1;
         }
-        // Only handshakes in `begun` can be chosen, so the newcomer itself never gives way to them.
+        // The new handshake isn't in `handshakes` yet, so it raises its address's count but is never evicted itself.
         let count_of = |address: &IpAddr| counts.get(address).copied().unwrap_or_default();
         let counts_by_age = || self.handshakes.iter().map(|(address, _)| count_of(address));
         let highest_count = counts_by_age().max()?;

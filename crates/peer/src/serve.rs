@@ -179,11 +179,12 @@ struct Handshakes {
 }
 
 impl Handshakes {
+    /// Removes a finished handshake task from the pending ones, and logs it if it has panicked.
     fn reap(&mut self, outcome: Result<(Id, ()), JoinError>) {
         let id = match outcome {
             Ok((id, ())) => id,
             Err(error) => {
-                // A cancelled handshake gave way to another, and was counted as refused then.
+                // A cancelled handshake was evicted for a new one, and was counted as refused then.
                 if !error.is_cancelled() {
                     warn!(%error, "a handshake's task failed");
                 }
@@ -220,6 +221,8 @@ impl Acceptor {
         }
     }
 
+    /// Starts the TLS handshake with a new peer, unless too many are connected. If too many handshakes are in progress,
+    /// one of them is aborted to make room.
     fn spawn_handshake(
         &self,
         socket: TcpStream,
@@ -251,6 +254,8 @@ impl Acceptor {
         handshakes.pending.push(address, task);
     }
 
+    /// Makes the TLS handshake with a peer, and returns the connection with the peer's identity. `None`: it was
+    /// refused.
     async fn handshake(
         self,
         socket: TcpStream,
@@ -307,8 +312,7 @@ impl Acceptor {
     ) {
         self.credentials.metrics.count_refusal(reason);
         let address = peer.to_string();
-        // Orchestrators, and peers that check whether anybody listens, connect and say nothing.
-        // That is usual, so it isn't logged.
+        // TCP probes connect and close without sending anything. They count as `Unreachable`, which isn't logged.
         if reason != Reason::Unreachable && self.credentials.should_log(&address, reason) {
             warn!(
                 peer = address,
@@ -354,6 +358,7 @@ struct Accepted {
 }
 
 impl Accepted {
+    /// Returns whether the connection must end, because the process stops or a certificate authority was revoked.
     fn is_aborted(&mut self, context: &mut Context<'_>) -> bool {
         let mut abort = self.abort_signals.iter_mut();
         abort.any(|abort| abort.as_mut().poll(context).is_ready())

@@ -310,6 +310,7 @@ impl Credentials {
         );
     }
 
+    /// Parses changed certificate files, and checks that they are usable and name the same identity as before.
     fn check_renewal(&self, contents: &Contents) -> Result<Material, Error> {
         let material = contents.parse(&self.files)?;
         let current = self.identity();

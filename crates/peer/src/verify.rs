@@ -107,6 +107,7 @@ impl ClientCertVerifier for ClientVerifier {
         &[]
     }
 
+    /// Accepts a certificate with an expected identity from any trusted authority, and records that authority's region.
     fn verify_client_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -124,7 +125,7 @@ impl ClientCertVerifier for ClientVerifier {
                     }
                     return Ok(verified);
                 }
-                // Of several authorities, the one that has issued it says what is wrong with it.
+                // The issuing authority's error, such as an expiry, says more than the others' `UnknownIssuer`.
                 Err(error) if Reason::of(&error) != Reason::UnknownIssuer => refusal = error,
                 Err(_) => {}
             }

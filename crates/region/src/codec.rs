@@ -65,8 +65,8 @@ pub enum Outcome {
 #[error("the message is malformed: {0}")]
 pub(super) struct Malformed(pub(super) &'static str);
 
-/// Splits an event into messages. `receiver_uptime` is the uptime in milliseconds that the receiving gateway last
-/// reported: by it that gateway recognizes an event that was on its way for too long.
+/// Splits an event into gRPC messages. `receiver_uptime` is the uptime in milliseconds that the receiving gateway last
+/// reported. It returns in the field `served`, so that the receiver can detect an event that was delayed too long.
 pub(super) fn split_event(
     event: &Handed,
     receiver_uptime: u64,

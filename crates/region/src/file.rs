@@ -76,8 +76,8 @@ pub(super) fn parse(text: &str, own_region: &str) -> Result<File, String> {
     Ok(file)
 }
 
-/// Returns the order in which regions are preferred for each Ingestor whose `placement` names none. Every gateway
-/// that has the same regions file comes to the same order.
+/// Builds the weighted hash ring that ranks the regions for each Ingestor whose `placement` names none. Regions take
+/// the place of Pods in it. Gateways with the same regions file get the same ranking.
 #[must_use]
 pub(super) fn ring(file: &File) -> Ring {
     let seats = file.iter().map(|(name, entry)| Seat {

@@ -28,8 +28,8 @@ pub(super) fn hand_over_timeout(length: usize) -> Duration {
     ANSWER_TIMEOUT + Duration::from_secs(seconds)
 }
 
-/// Returns whether an event with a body of `length` bytes comes so late that its sender no longer waits, as after an
-/// interrupted connection. `answer_age` is the age of this gateway's last answer that the sender had got.
+/// Returns whether an event with a body of `length` bytes arrives so late that the sending gateway has timed out.
+/// `answer_age` is the age of the last probe response that the sender had from this gateway when it sent the event.
 #[must_use]
 pub(super) fn is_given_up(answer_age: Duration, length: usize) -> bool {
     answer_age > PROBE_INTERVAL + hand_over_timeout(length)
@@ -93,6 +93,8 @@ impl HealthTracker {
         since.is_some_and(|since| now.saturating_duration_since(since) > PROBE_TIMEOUT)
     }
 
+    /// Returns the region's health by its last probe. A region that was unresponsive is recovering for
+    /// [`RECOVERY_TIME`].
     #[must_use]
     pub(super) fn health(&self, now: Instant) -> RegionHealth {
         match self.last_answer.as_ref().filter(|_| !self.is_silent(now)) {

@@ -39,8 +39,8 @@ pub(super) fn steps<'o>(
     };
     let mut steps = with_health(RegionHealth::Takes);
     steps.extend(with_health(RegionHealth::Returning));
-    // Where every region says no, one that is listed stores the event while it has room: this one, or else the
-    // first that answers. And a second copy there is better than none.
+    // Regions that refuse events come last, this one before the others. They still store an event while they have room,
+    // which is better than a missing copy.
     if order.contains(&own_region) && !steps.contains(&Step::Keep) {
         steps.push(Step::Keep);
     }
@@ -60,7 +60,7 @@ pub(super) fn too_few_regions_for(
     let Some(spare) = region_count.checked_sub(copies) else {
         return Some(Duration::MAX);
     };
-    // There were too few from the moment on when one more was away than can be spared.
+    // The shortage began with the first outage beyond the `spare` longest ones.
     outages.sort_unstable_by(|one, other| other.cmp(one));
     outages.get(spare).copied()
 }

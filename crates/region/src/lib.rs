@@ -2,9 +2,9 @@
 //! whether they take events.
 //!
 //! ```text
-//!  gateway: Regions::way ──▶ PlacementPlan ──▶ link ── HandOver ──▶ server ──▶ Taker: a gateway there
-//!             ▲ home, health                    └──── Stand ──────▶ twice a second
-//!             └ file: names, addresses, authorities, weights
+//!  Regions::plan_placement ──▶ PlacementPlan ──▶ link ── HandOver ──▶ server ──▶ Taker: a gateway there
+//!               ▲ home, health                    └──── Stand ──────▶ twice a second
+//!               └ file: names, addresses, authorities, weights
 //! ```
 //!
 //! Regions share nothing. A gateway that has verified a request may hand its event over: a gateway of another
@@ -232,7 +232,8 @@ impl Regions {
         }
     }
 
-    /// Returns the regions in which an event of an Ingestor is to be stored.
+    /// Plans which regions store an event of the Ingestor `namespace/name`, in the order in which they are asked. If
+    /// `placement` names no regions, a hash ring ranks them.
     #[must_use]
     pub fn way(&self, placement: &Placement, namespace: &str, name: &str) -> PlacementPlan {
         let topology = self.topology.load();
@@ -252,6 +253,7 @@ impl Regions {
             placement.regions.iter().map(String::as_str).collect()
         };
         let steps = home::steps(&order, &self.own_region, health).into_iter();
+        // In the plan, `None` stands for this region. A remote region without a link is left out.
         let steps = steps.filter_map(|step| match step {
             Step::Ask(region) => topology.links.get(region).cloned().map(Some),
             Step::Keep => Some(None),
@@ -261,7 +263,7 @@ impl Regions {
             Some(link) => link.unavailable_for(),
             None => (**region != *self.own_region).then_some(Duration::MAX),
         };
-        // Only events with several copies are refused for want of regions.
+        // The duration of a shortage of regions matters only for events that need several copies.
         let lacking = (copies > 1).then(|| {
             let outage = order.iter().filter_map(outage).collect();
             home::too_few_regions_for(order.len(), copies, outage)

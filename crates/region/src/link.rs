@@ -126,8 +126,8 @@ impl Link {
         self.stop.run_until_cancelled(probing).await;
     }
 
-    /// Asks the region once whether it takes events; `reconnect`: over a new connection. Returns whether the next
-    /// question should go over a new one, because that may reach another gateway.
+    /// Asks the region once whether it accepts events, over a new connection if `reconnect` is set. Returns whether the
+    /// next probe should use a new connection, which may reach another of the region's gateways.
     pub(super) async fn probe(&self, reconnect: bool) -> bool {
         let previous_health = self.health();
         self.health.lock().record_probe(self.clock.instant());
@@ -149,6 +149,7 @@ impl Link {
                 let (now, answer) = (self.clock.instant(), refusal.map_or(Ok(()), Err));
                 self.health.lock().record_answer(now, answer);
                 self.connection.send_replace(Some(connection));
+                // `alone`: only the gateway that answered refuses events or is stopping.
                 response.alone
             }
             Err(error) => {
@@ -223,6 +224,7 @@ impl Link {
         answer
     }
 
+    /// Sends an event to the region. If the connection breaks, the event is sent once more over a new connection.
     async fn send(&self, event: &Handed) -> Answer {
         let mut lost_id = None;
         let mut why = "it can't be reached".to_owned();
@@ -263,6 +265,7 @@ impl Link {
         next.ok()?.ok()?.clone()
     }
 
+    /// Drops the connection with this id unless it was already replaced, and wakes the probe task to reconnect.
     fn mark_lost(&self, id: u64) {
         self.connection.send_if_modified(|connection| {
             let lost = connection.take_if(|connection| connection.id == id);

@@ -30,7 +30,8 @@ pub struct Own {
 }
 
 impl Own {
-    /// Returns whether this region takes events in this `state`, and if not, why.
+    /// Returns whether this region accepts events in this `state`, and if not, why. An outage of the cores or of the
+    /// API server counts only after a grace period.
     pub fn standing(&mut self, now: Instant, state: RegionState) -> Availability {
         let cores_gone = is_away_too_long(&mut self.cores_away_since, now, state.cores);
         let api_gone = is_away_too_long(&mut self.api_away_since, now, state.api);
@@ -45,8 +46,8 @@ impl Own {
             cores_gone.then(|| outage("no core has read its journal"))
         };
         Availability {
-            // The journal and the connections to cores and API are this gateway's own; other gateways of the
-            // region may still take events.
+            // `alone`: the cause concerns only this gateway, so others of the region may still accept events. Only a
+            // drain concerns the whole region.
             alone: refuses.is_some() && !state.drained,
             refuses,
         }

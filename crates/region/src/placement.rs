@@ -41,14 +41,14 @@ pub enum Placed {
 }
 
 impl PlacementPlan {
-    /// Returns whether this region stores the event without asking another one.
+    /// Returns whether one copy is wanted and this region (`None` in `steps`) is the first choice for it.
     #[must_use]
     pub fn is_here(&self) -> bool {
         self.copies == 1 && matches!(self.steps.first(), Some(None))
     }
 
-    /// Hands the event over to as many regions as are to store it. This region stores its copy last, when the other
-    /// copies exist or no region takes them.
+    /// Hands the event over to regions in the planned order until enough copies exist. The caller stores this region's
+    /// copy afterwards, if the result is [`Placed::Here`]. `whole` in the result says that no copy is missing.
     pub async fn hand_over(&self, event: &Handed) -> Placed {
         let may_store_here = self.steps.iter().any(Option::is_none);
         let (mut missing_copies, mut store_here, mut first_remote) = (self.copies, false, None);
@@ -60,6 +60,7 @@ impl PlacementPlan {
             }
             let links = batch.iter().filter_map(|step| step.as_ref());
             let answers = join_all(links.map(|link| link.hand_over(event))).await;
+            // A step without a link, and so without an answer, is this region.
             if answers.len() < batch.len() {
                 store_here = true;
                 missing_copies -= 1;

@@ -72,6 +72,8 @@ impl RegionService {
         now.saturating_duration_since(self.started_at)
     }
 
+    /// Receives an event from its messages, and reserves memory for it. `head.served` is this gateway's uptime as the
+    /// sender last saw it, which shows whether the event comes after the sender's timeout.
     async fn receive_event(
         &self,
         mut pieces: Streaming<pb::Piece>,
@@ -127,12 +129,14 @@ fn malformed(error: Malformed) -> Status {
 
 #[tonic::async_trait]
 impl pb::region_server::Region for RegionService {
+    /// Answers another region's probe: whether this region accepts events, and this gateway's uptime (`served`).
     async fn stand(
         &self,
         request: Request<pb::StandRequest>,
     ) -> Result<Response<pb::StandResponse>, Status> {
         self.caller(&request)?;
-        // A gateway that ends says so first: it concerns this gateway alone, and another one may take events.
+        // This gateway's own shutdown takes precedence over the region's state, because another gateway may accept
+        // events.
         let mut availability = self.taker.standing();
         if availability.refuses.is_none() {
             let region = self.regions.availability.load_full();

@@ -40,8 +40,9 @@ impl Copies {
     pub fn lacks(&self, now: Duration, known_shortage: Duration) -> Option<bool> {
         let now = u64::try_from(now.as_millis()).unwrap_or(u64::MAX - 1);
         let order = Ordering::Relaxed;
+        // The start of the shortage is stored as milliseconds plus 1, because 0 means that there is no shortage.
         let began = self.short_since.compare_exchange(0, now + 1, order, order);
-        let began = began.map_or_else(|began| began - 1, |_first| now);
+        let began = began.map_or_else(|stored| stored - 1, |_unset| now);
         let shortage = Duration::from_millis(now.saturating_sub(began)).max(known_shortage);
         (shortage >= GRACE_PERIOD).then(|| !self.is_single.swap(true, order))
     }

@@ -163,7 +163,7 @@ fn replay_policy(
     let idempotency = &webhook.idempotency;
     let window = duration::parse_within(&idempotency.window, &duration::IDEMPOTENCY_WINDOW)
         .map_err(|error| invalid_field("idempotency.window", &error))?;
-    // Else a request could come again as a new event while its signature is fresh.
+    // The window covers a signature's whole lifetime. Otherwise a replayed request could pass as a new event.
     let lifetimes = schemes(&webhook.auth).map(|(scheme, auth)| scheme.lasts(auth));
     let window = window.max(Duration::from_secs(
         lifetimes.max().unwrap_or_default().into(),
@@ -185,7 +185,7 @@ fn replay_policy(
 fn accepted_status(status: u16, provider: Habits) -> Result<StatusCode, InvalidEndpoint> {
     match status {
         200 => Ok(StatusCode::OK),
-        // The default, so nobody may have asked for it.
+        // 202 is the default, so it may not be a deliberate choice. This provider would treat it as a failure.
         202 if provider.wants_200 => Ok(StatusCode::OK),
         202 => Ok(StatusCode::ACCEPTED),
         204 => Ok(StatusCode::NO_CONTENT),

@@ -146,7 +146,8 @@ impl Entry {
         if self.is_in_force(&text) {
             return Ok(None);
         }
-        // An upgrade alone must not make the gateway refuse a spec that an earlier release has put in force.
+        // A spec that an earlier release has put in force (with `dialect` 0) isn't linted again. Otherwise an upgrade
+        // alone could make the gateway refuse it.
         let earlier_dialect = DecisionSpec {
             dialect: 0,
             ..spec.clone()
@@ -211,7 +212,7 @@ impl Entry {
                     self.route_state(endpoint, key_objects, tenant, context, &mut facts);
                 let previous = previous_route.zip(self.reported_facts.as_ref());
                 if let Some((route, reported)) = previous.filter(|_| !all_keys_read) {
-                    // Senders go on as they did until the new keys have been read, some moments later.
+                    // The previous route keeps serving until the keys of the edited source have been read.
                     facts = Facts {
                         endpoint: facts.endpoint,
                         refused: self.spec_refusal.clone(),
@@ -221,8 +222,8 @@ impl Entry {
                     };
                     self.route = Some(route);
                 } else {
-                    // The last generation that was decided on, even if the Ingestor has a newer one: whoever waits
-                    // for the newer one would otherwise send events too early.
+                    // The status reports the last checked generation, even if the Ingestor has a newer one. Otherwise a
+                    // user who waits for the newer one would send events too early.
                     facts.generation = self.checked_generation;
                     facts.serving = all_keys_read && matches!(state, State::Open { .. });
                     self.is_source_edited = false;
@@ -247,8 +248,9 @@ impl Entry {
         changed.then_some(facts)
     }
 
-    /// Returns whether the endpoint is open or closed, and whether all objects with keys that `auth` references
-    /// have been read. An open endpoint accepts requests by all entries of `auth` whose keys can be used.
+    /// Returns the endpoint's state (open or closed), and whether all objects with keys that `auth` references have
+    /// been read. An open endpoint uses every `auth` entry with usable keys. Problems with the keys are written to
+    /// `facts`.
     fn route_state(
         &self,
         endpoint: &Endpoint,
@@ -285,10 +287,14 @@ impl Entry {
         }
         facts.secret = SecretState::of_all(unusable, verifiers.is_empty());
         let closed = |kind| (State::Closed(kind), all_keys_read);
+        if verifiers.is_empty() && all_keys_read {
+            return closed(Kind::Closed);
+        }
+        if verifiers.is_empty() {
+            return closed(Kind::NotInSync);
+        }
         let is_spec_coming = self.pending_spec.is_some() || self.spec_refusal.is_none();
         let spec = match self.spec_in_force.clone() {
-            _ if verifiers.is_empty() && all_keys_read => return closed(Kind::Closed),
-            _ if verifiers.is_empty() => return closed(Kind::NotInSync),
             None if is_spec_coming => return closed(Kind::NotInSync),
             None => return closed(Kind::Closed),
             Some(spec) => spec,

@@ -82,8 +82,7 @@ impl KeyObjects {
         let users = self.references.users(namespace, object).cloned();
         let users: Vec<_> = users.map(|user| (namespace.clone(), user)).collect();
         if users.is_empty() {
-            // If an Ingestor references it again before the next `prune_and_take_unread`, it must not find an old
-            // value.
+            // Nobody references the object. A stale value must not remain for an Ingestor that references it again.
             self.contents.remove(&name);
             return users;
         }
@@ -99,8 +98,7 @@ impl KeyObjects {
         namespace: &str,
         mut listed: BTreeMap<String, SecretRead>,
     ) -> Vec<Name> {
-        // If an Ingestor references one of these again before the next `prune_and_take_unread`, it must not find an
-        // old value.
+        // Stale values of unreferenced objects must not remain for an Ingestor that references them again.
         for name @ (object_namespace, _) in &self.changed_references {
             if object_namespace == namespace && !self.is_referenced(name) {
                 self.contents.remove(name);
@@ -115,8 +113,8 @@ impl KeyObjects {
         users.collect()
     }
 
-    /// Records that the API server refuses a watch of Secrets or `ConfigMap`s, and returns the Ingestors that lack
-    /// an object because of it.
+    /// Records that the API server refuses a watch of Secrets or `ConfigMap`s, and returns the Ingestors that lack an
+    /// object because of it. A refused watch of a whole namespace is replaced by watches of single objects.
     pub(super) fn record_forbidden(&mut self, key: WatchKey) -> Vec<Name> {
         if let Some(object) = key.name {
             self.put((key.namespace, object), SecretRead::Forbidden)

@@ -52,7 +52,7 @@ impl Shared {
             if kind == Kind::NotInSync {
                 kind.because("the gateway is starting; try again")
             } else if kind == Kind::NotFound && self.watch_health.is_refused() {
-                // A sender that is told 404 doesn't come again, and the endpoint may be a new one.
+                // The endpoint may be new and still unknown here. A sender doesn't retry after a 404, so it gets a 503.
                 Kind::Blind.because("the gateway can't see new endpoints at present; try again")
             } else {
                 kind.because("there is no endpoint at this path")
@@ -93,6 +93,8 @@ impl Shared {
         self.intake.check_address_limit(route, client)
     }
 
+    /// Checks the method, the client, the media type, the encoding and the declared length, and that the endpoint is
+    /// open.
     fn check_endpoint(
         &self,
         head: &Parts,
@@ -111,16 +113,16 @@ impl Shared {
         media::check(endpoint, &head.headers)?;
         encoding::declared(&head.headers)?;
         let max = self.intake.max_body(route);
-        if declared_length.is_some_and(|declared_length| {
-            usize::try_from(declared_length).unwrap_or(usize::MAX) > max
-        }) {
+        let is_too_large = |length: u64| usize::try_from(length).unwrap_or(usize::MAX) > max;
+        if declared_length.is_some_and(is_too_large) {
             return Err(Problem::too_large(max));
         }
         Ok(())
     }
 }
 
-/// Refuses a request whose length or host can be understood in two ways.
+/// Refuses a request whose length or host is ambiguous, as in request smuggling. `raw_framing` says whether the raw
+/// header of a chunked request also had a `Content-Length`, which the HTTP library hides.
 pub(super) fn check_framing(head: &Parts, raw: Option<Framing>) -> Result<(), Problem> {
     let malformed = |why: &'static str| Err(Kind::Malformed.because(why));
     if head.version == http::Version::HTTP_11 && head.headers.get_all(HOST).iter().count() != 1 {
@@ -147,8 +149,8 @@ pub(super) fn check_framing(head: &Parts, raw: Option<Framing>) -> Result<(), Pr
     }
 }
 
-/// Reads the rest of a refused request's body, within limits of size and time. A sender that waits for `100
-/// Continue` isn't told to go on.
+/// Reads and drops the body of a refused request, so that the connection can be reused. Sets `has_unread_body` instead
+/// if the body is large, slow or of unknown length, or if the sender waits for `100 Continue`.
 pub(super) async fn discard_body(
     mut body: DrainOnDrop,
     head: &Parts,

@@ -46,7 +46,7 @@ impl Shared {
             return;
         }
         let cert_header = self.options.client_cert_header.as_ref();
-        // Networks of proxies have senders, too, and these have certificates of their own.
+        // A direct sender inside the proxies' network sets no `X-Forwarded-For`, and keeps its own certificate.
         if cert_header.is_none() && !head.headers.contains_key(address::FORWARDED_FOR) {
             return;
         }
@@ -89,7 +89,8 @@ impl Shared {
         Ok(())
     }
 
-    /// Carries out what a signed request asks of the gateway itself, such as to confirm a subscription.
+    /// Handles a signed message about a subscription, as from Amazon SNS: confirms the subscription by requesting its
+    /// URL, or logs that it has ended. `None`: the request is no such message.
     pub(super) async fn handle_subscription_message(
         &self,
         head: &Parts,

@@ -34,16 +34,17 @@ impl Shared {
             request_id,
             at: self.clock.now(),
         };
-        // What is wrong with the header alone is found before the route.
+        // A request with an invalid header is refused without its route, so the route is looked up here.
         let table = self.intake.table.load();
         let route = refusal.route.as_ref();
         let route = route.or_else(|| table.find(head.uri.path()).ok());
         let endpoint = route.map(|route| (&route.ingestor, &route.endpoint.title));
-        // A client that asks for anything else than an endpoint has mistaken the gateway for something else.
+        // A request outside `/hooks/` wasn't meant for an endpoint, and gets only the debug line.
         if endpoint.is_none() && !head.uri.path().starts_with("/hooks/") {
             return;
         }
         let (facts, now) = (&self.intake.facts, self.intake.uptime());
+        // `left_out` is the number of similar refusals that got no log line since the last one.
         let Some(left_out) = facts.record_refusal(endpoint, &refused, now) else {
             return;
         };

@@ -59,7 +59,7 @@ impl Intake {
         }
         let format = verified.format;
         let started_at = self.clock.instant();
-        // From here on the append counts the request, even if the sender hangs up.
+        // From here on, `deliver` counts the request in the metrics, even if the sender hangs up.
         pending.is_counted = true;
         let memory = payload.memory;
         let appending = self.store.deliver(head, route, spec, verified, memory);
@@ -73,13 +73,9 @@ impl Intake {
                 (record, id, location, false)
             }
             Ok(Delivered::Repeated(earlier)) => {
-                let observation = earlier.named.then(|| spec.observation(&earlier.event_id));
-                (
-                    earlier.record,
-                    earlier.event_id,
-                    observation.flatten(),
-                    true,
-                )
+                // `named`: the Observation of the earlier delivery is named after the event's id.
+                let location = earlier.named.then(|| spec.observation(&earlier.event_id));
+                (earlier.record, earlier.event_id, location.flatten(), true)
             }
             Err(error) => return Err(self.append_problem(route, error)),
         };
@@ -119,8 +115,8 @@ impl Intake {
         let unpacked = self.unpack(head, route, &raw_body, &mut payload.memory, outcome)?;
         let body = unpacked.as_ref().unwrap_or(&raw_body);
         let content_type = media::media_type(&head.headers).unwrap_or_default();
-        // What is signed is what was sent, or what it was before a library or a proxy compressed it, or
-        // before it was put into a form, as by Gitea.
+        // The signature may cover the received bytes, the bytes before a library or proxy compressed them, or only the
+        // field `payload` of a form (Gitea).
         let wrapped = verdict
             .is_err()
             .then(|| body::wrapped(content_type, body))
@@ -246,18 +242,19 @@ impl Intake {
         let request_at = |now| request::to_verify(head, body, now);
         let (request, by_local_clock) = (request_at(now), request_at(self.clock.own()));
         let mut verdict = verify::judge(verifiers, security, request);
-        // Where the machine's clock and the API server's differ, either may be the one that is right, and
-        // no sender is to be refused for that.
+        // The machine's clock and the API server's may differ, and either may be right. A signature that is stale by
+        // one clock is checked again by the other.
         if is_rejected_for(&verdict, Rejected::Stale) && by_local_clock.now != request.now {
             verdict = verify::judge(verifiers, security, by_local_clock);
         }
-        // Measured before the verdict is looked at: forgeries cost time, too.
+        // The metric includes rejected requests, because they cost time too.
         let elapsed = self.clock.instant().saturating_duration_since(started_at);
         self.metrics.verify_seconds.observe(elapsed.as_secs_f64());
         verdict
     }
 
-    /// Returns the refusal for an event that the journal hasn't stored, and reports a full share in the facts.
+    /// Returns the refusal for an event that the journal hasn't stored. If the Ingestor's share of the journal's disk
+    /// space is full, also reports that for the Ingestor's status.
     pub(super) fn append_problem(&self, route: &Route, error: AppendError) -> Problem {
         match error {
             AppendError::Conflict(_) => Kind::KeyConflict.because(region::KEY_CONFLICT_DETAIL),

@@ -131,8 +131,8 @@ impl EventStore {
         appended
     }
 
-    /// Appends an event to the journal, even if the sender hangs up meanwhile, so that every stored event is
-    /// counted. When that is done, returns `memory`, the part of the memory budget that the event's body takes.
+    /// Appends an event to the journal, counts it, and keeps a copy for the admin page. This finishes even if the
+    /// sender hangs up. `memory` is the body's reservation, which is held until then and returned with the result.
     async fn append(
         self: &Arc<Self>,
         event: Event,
@@ -153,7 +153,7 @@ impl EventStore {
         let appending = Box::pin(async move {
             let appended = match storing.await {
                 Ok(Appended::Accepted(record)) => Ok(Delivered::Stored(record, id)),
-                // Boxed, because repeated deliveries are rare, and every event would need the memory.
+                // This future is boxed, because it is rarely needed and would enlarge the future of every append.
                 Ok(Appended::Replayed(earlier)) => {
                     Box::pin(store.replay_dead_letters(earlier, spec)).await
                 }
@@ -201,6 +201,7 @@ impl EventStore {
         spec: SpecDigest,
     ) -> Result<Delivered, AppendError> {
         let letters = self.letters.unsettled(earlier.record);
+        // Each replay stores the whole event again, so many dead letters are replaced by one replay of all items.
         let as_whole = letters.len() > MAX_SINGLE_REPLAYS;
         let count = if as_whole { 1 } else { letters.len() };
         let mut first_record = None;
@@ -213,7 +214,8 @@ impl EventStore {
                 let letter = LetterId { index: WHOLE, ..id };
                 event.origin = Origin::Replay { letter };
             }
-            match self.letters.replay(event, false).await {
+            let force = false;
+            match self.letters.replay(event, force).await {
                 Ok(record) => first_record = first_record.or(Some(record)),
                 // The same delivery came twice at once, and the other one has replayed the letter.
                 Err(AppendError::AlreadyReplayed) => {}
@@ -253,11 +255,13 @@ impl Future for DetachOnDrop<'_> {
 }
 
 impl Drop for DetachOnDrop<'_> {
+    /// Finishes the append in a task of its own if the sender has hung up before it was done.
     fn drop(&mut self) {
         if let Some(appending) = self.appending.take() {
             let metrics = self.store.metrics.clone();
             metrics.hung_up.inc();
-            // The append must not end with the thread for refused senders, on which this may run.
+            // This may run on the thread for refused senders. The append must outlive it, so it moves to the main
+            // runtime.
             let _runtime = self.store.runtime.enter();
             let tasks = &self.store.tasks;
             tasks.spawn_contained("gateway-append", async move {

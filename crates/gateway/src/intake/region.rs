@@ -32,6 +32,8 @@ pub(crate) struct RegionTaker {
 }
 
 impl Taker for RegionTaker {
+    /// Returns whether this gateway accepts events of other regions. `alone` tells the caller to reconnect, because
+    /// only this gateway is stopping.
     fn standing(&self) -> Availability {
         let is_draining = self.intake.draining.is_cancelled();
         Availability {
@@ -70,8 +72,8 @@ impl Intake {
                 .log
                 .remembers(&route.ingestor, &key, verified.verified_at)
         };
-        // A delivery that was stored here before its home changed stays here. With two copies that isn't
-        // enough: the gateway of another region may have handed its copy over to this one, and died before it
+        // A repeated delivery stays in the region that has stored it, even if another region is preferred now. With two
+        // copies it is still handed over: another region's gateway may have sent its copy here, and died before it
         // stored its own.
         let stays_here = placement.copies == 1 && delivery.key.is_some_and(is_stored_here);
         if plan.is_here() || stays_here {
@@ -83,6 +85,7 @@ impl Intake {
         };
         let event = to_handed(event, route, verified.on_changed_body);
         let placed = Box::pin(plan.hand_over(&event)).await;
+        // `whole`: all wanted copies exist. `lacking`: for how long too few regions have been available.
         if let Placed::Here { whole } | Placed::There { whole, .. } = placed
             && placement.copies > 1
         {
@@ -125,7 +128,8 @@ impl Intake {
             return Err(no_region_problem().told(NO_REGION, why));
         }
         if placement.copies > 1 {
-            self.check_copies(route, false, Duration::MAX)?;
+            let (has_all_copies, shortage) = (false, Duration::MAX);
+            self.check_copies(route, has_all_copies, shortage)?;
         }
         Ok(())
     }
@@ -202,7 +206,7 @@ impl Intake {
             format: ResponseFormat::Document,
             body: event.body,
         };
-        // The port between regions counts the memory that it takes.
+        // The body needs no memory reservation, because the server for other regions holds its own.
         let appending = self.store.deliver(&head, &route, spec, verified, None);
         match appending.await {
             Ok(Delivered::Stored(_, event_id)) => {
@@ -234,7 +238,8 @@ fn no_region_problem() -> Problem {
 pub(super) const KEY_CONFLICT_DETAIL: &str =
     "this idempotency key came before with another payload";
 
-/// Converts an event to the form in which gateways hand it over to another region.
+/// Converts an event to the form in which gateways hand it over to another region. The flags `apart` and `rewritten`
+/// say whether the same id with another body is another event or the same one.
 fn to_handed(event: Event, route: &Route, on_changed_body: Changed) -> Handed {
     Handed {
         namespace: route.endpoint.namespace.clone(),

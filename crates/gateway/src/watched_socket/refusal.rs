@@ -24,12 +24,14 @@ pub(super) fn replacement_for(bytes: &[u8]) -> Option<(Kind, Bytes)> {
     if has_request_id {
         return None;
     }
-    let body = kind.because(detail).to_json("");
-    let mut document = format!(
-        "HTTP/1.1 {}\r\ncontent-type: {MEDIA_TYPE}\r\ncontent-length: {}\r\ncache-control: no-store\r\nx-content-type-options: nosniff\r\nconnection: close\r\n\r\n",
-        kind.status(), body.len())
-    .into_bytes();
-    document.extend_from_slice(&body);
+    let request_id = "";
+    let body = kind.because(detail).to_json(request_id);
+    let (status, length) = (kind.status(), body.len());
+    let head = format!(
+        "HTTP/1.1 {status}\r\ncontent-type: {MEDIA_TYPE}\r\ncontent-length: {length}\r\n\
+         cache-control: no-store\r\nx-content-type-options: nosniff\r\nconnection: close\r\n\r\n"
+    );
+    let document = [head.as_bytes(), body.as_slice()].concat();
     Some((kind, document.into()))
 }
 
