@@ -94,6 +94,7 @@ pub fn run(
     environment: Environment,
     streams: &mut Streams<'_>,
 ) -> Exit {
+    // All output is wrapped to escape control characters. `told` is the standard output of long-running roles.
     let role_output = std::mem::replace(&mut streams.told, Box::new(io::sink()));
     let streams = &mut Streams {
         input: &mut *streams.input,
@@ -107,7 +108,7 @@ pub fn run(
     };
     match outcome {
         Ok(exit) => exit,
-        // Nobody reads any more (`zen-fabric … | head`): that is no failure of ours.
+        // A closed pipe, as in `zen-fabric … | head`, is no failure.
         Err(failure) if failure.is_broken_pipe() => Exit::Success,
         Err(failure) => {
             // Where even this can't be written, the exit code is all that is left.

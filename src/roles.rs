@@ -33,8 +33,8 @@ use ::base::tasks::Tasks;
 pub use error::Error;
 pub use retirement::forget as unretire;
 
-/// Returns the paths of the certificate by which other gateways and cores know this process. Configurations of a
-/// gateway or a core without them are refused, so that none is missing here.
+/// Returns the paths of this process's CA, certificate and key for mutual TLS with other gateways and cores. The
+/// configuration of a gateway or a core is refused without them, so the defaults are never used.
 fn peer_files(fleet: &config::Fleet) -> peer::Files {
     let file = |path: &Option<std::path::PathBuf>| path.clone().unwrap_or_default();
     peer::Files {

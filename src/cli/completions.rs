@@ -15,7 +15,7 @@ pub struct Args {
 }
 
 pub(super) fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
-    // Written at once: the generator panics when a stream fails.
+    // The script is buffered, because `generate` panics if a write fails.
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut Cli::command(), "zen-fabric", &mut script);
     streams.out.write_all(&script)?;

@@ -81,8 +81,8 @@ fn journal_dir(data_dir: PathBuf, environment: &Environment) -> PathBuf {
     config.journal_dir()
 }
 
-/// Returns a sentence about the result of `zen-fabric retire --undo`. If the gateway doesn't run, this removes the
-/// file in the journal's folder that marks the gateway as retired.
+/// Completes `zen-fabric retire --undo` after the gateway's `answer`, and returns the message for the user. If the
+/// gateway is unreachable and `journal_path` is known, this removes the file there that marks it as retired.
 fn undo_message(
     answer: Result<Retirement, process::Error>,
     journal: Option<PathBuf>,
@@ -111,7 +111,7 @@ pub(super) async fn run(
     let client = Client::new(&data_dir, args.admin_url.as_deref())?;
     if args.undo {
         let answer = client.undo_retirement().await;
-        // Where nobody answers at the process's own address, none runs.
+        // The marker file may be removed only without `--admin-url`: then no answer means that the gateway is down.
         let is_local = args.admin_url.is_none();
         let dir = is_local.then(|| journal_dir(data_dir, environment));
         writeln!(streams.out, "{}", undo_message(answer, dir)?)?;
@@ -138,10 +138,8 @@ pub(super) async fn run(
         Ok::<_, Failure>(())
     };
     let waited = args.timeout;
-    match (
-        tokio::time::timeout(waited, waiting).await,
-        retirement.waiting,
-    ) {
+    let emptied = tokio::time::timeout(waited, waiting).await;
+    match (emptied, retirement.waiting) {
         (Ok(outcome), _) => outcome?,
         (Err(_), 0) => return Err(Error::StillAccepting { waited }.into()),
         (Err(_), left) => return Err(Error::EventsWait { left, waited }.into()),

@@ -61,6 +61,7 @@ where
     }
     let threads = (role == Roles::CORE).then_some(CORE_THREADS);
     let runtime = threads::runtime("zen-fabric", threads)?;
+    // `told` is a second handle of standard output, which the printer's thread takes over.
     let out = std::mem::replace(&mut streams.told, Box::new(io::sink()));
     let printer = Printer::start(out)?;
     let outcome = runtime.block_on(serve(loaded, printer));

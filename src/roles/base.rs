@@ -45,9 +45,8 @@ pub(super) struct Base {
 }
 
 impl Base {
-    /// Opens the admin port. `gates` are the names of readiness gates that parts of the process fulfil when they have
-    /// started. All count as not met from the beginning, so that the process isn't ready before its last part has
-    /// started.
+    /// Creates the data directory, the metrics and the clock, and opens the admin port. `gates` names the conditions of
+    /// `/readyz`. All start as unmet, so that the process isn't ready before its last part has started.
     pub(super) async fn start(
         config: &Config,
         gates: impl IntoIterator<Item = &'static str>,

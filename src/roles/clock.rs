@@ -41,8 +41,8 @@ struct SkewMonitor {
 /// Compares this machine's clock with the API server's, and repeats that in the background. Returns after the first
 /// comparison, so that all parts of the process start with the right time.
 pub(super) async fn monitor_skew(config: &Config, base: &Base) -> Result<(), Error> {
-    // A client of its own: each answer is to come over another connection. Without a cluster, whoever
-    // needs one says so.
+    // The monitor has its own client, so that each sample can come over a new connection. An error is ignored here:
+    // the parts that need the cluster report it.
     let Ok((client, _)) = client::of(config.api.kubeconfig.as_deref()).await else {
         return Ok(());
     };
@@ -71,8 +71,9 @@ pub(super) async fn monitor_skew(config: &Config, base: &Base) -> Result<(), Err
 }
 
 impl SkewMonitor {
-    /// Compares this machine's clock with the API server's, and corrects the process's clock. Returns whether the
-    /// API server answered.
+    /// Measures how far this machine's clock is ahead of the API server's, and corrects the process's clock. The
+    /// smallest of several samples counts, because one API server's own clock may be wrong. Returns whether any
+    /// answered.
     async fn compare(&mut self) -> bool {
         let mut smallest_ms: Option<i64> = None;
         for _ in 0..MAX_SAMPLES {

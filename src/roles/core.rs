@@ -97,6 +97,7 @@ impl process::Running for Running {
         }
     }
 
+    /// Waits until the core is ready, prints its addresses, and writes the ready file. Returns only on an error.
     async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error> {
         self.base.wait_until_ready().await;
         let holder = self.replica.holder();
@@ -119,7 +120,7 @@ impl process::Running for Running {
     /// core finishes only the events that it is already processing.
     async fn stop(self, draining: Draining, _: &Config, budget: &Budget) -> Result<(), Error> {
         let shutdown = async {
-            // An eighth is enough for the admin port and the last spans.
+            // An eighth of the time is kept for closing the admin port and flushing traces.
             self.replica.stop(budget.left() * 7 / 8).await;
             if self.base.tasks.stop(budget.half()).await.is_err() {
                 warn!("the admin port did not close in time");

@@ -82,7 +82,7 @@ pub async fn run(mut loaded: Loaded, printer: Printer) -> Result<(), Error> {
     if !loaded.is_set("recent-bytes") {
         loaded.config.gateway.recent_bytes = RECENT_BYTES;
     }
-    // Wrong settings make this fail, so it comes before anything is started, made or overwritten.
+    // This validates the gateway's settings, so it comes before anything is started or written.
     let mut options = gateway::Options::from_config(&loaded.config.gateway);
     options.receivers = receiver::loopback_networks();
     let gateway = gateway::Prepared::of(options).await?;
@@ -98,7 +98,7 @@ async fn start(loaded: &Loaded, gateway: gateway::Prepared) -> Result<Running, E
     let journal = ingress::open_journal(config, &base).await?;
     // The journal is locked: no other process uses this data directory.
     let token = base.write_token(config)?;
-    // An open page goes on after a restart.
+    // The token is kept, so that a page that is open in a browser still works after a restart.
     let keeps_old_token = true;
     let page_token = Token::write_page(&config.data_dir, keeps_old_token)?;
     let page_link = page_token.link(&base.admin_url());
@@ -150,6 +150,8 @@ impl process::Running for Running {
         }
     }
 
+    /// Waits until `dev` is ready, and prints the hints. Then it prints messages of the cores and the sample
+    /// Destination, and keeps the ready file current. Returns only on an error.
     async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error> {
         let mut ready = pin!(async {
             tokio::join!(self.cores.ready(), self.base.wait_until_ready());

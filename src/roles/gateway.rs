@@ -50,7 +50,7 @@ struct Running {
 /// The gateway could not be started, an essential part of it has failed, or it was ended before its work was
 /// finished.
 pub async fn run(config: Config, printer: Printer) -> Result<(), Error> {
-    // Wrong settings make this fail, so it comes before anything is started, made or overwritten.
+    // This validates the gateway's settings, so it comes before anything is started or written.
     let options = gateway::Options::from_config(&config.gateway);
     let gateway = gateway::Prepared::of(options).await?;
     process::run(&config, start(&config, gateway), &printer).await
@@ -59,7 +59,7 @@ pub async fn run(config: Config, printer: Printer) -> Result<(), Error> {
 /// Starts the parts of a gateway in the order in which they need each other.
 async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, Error> {
     let base = Base::start(config, ingress::GATES).await?;
-    // Before the journal is opened, which forgets what is too old.
+    // The clock is corrected first, because opening the journal drops expired entries.
     clock::monitor_skew(config, &base).await?;
     let journal = ingress::open_journal(config, &base).await?;
     // The journal is locked: no other process uses this data directory.
@@ -104,6 +104,7 @@ impl process::Running for Running {
         }
     }
 
+    /// Waits until the gateway is ready, prints its addresses, and writes the ready file. Returns only on an error.
     async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error> {
         self.base.wait_until_ready().await;
         let ready = Ready {
@@ -125,7 +126,7 @@ impl process::Running for Running {
     /// Stops the gateway, which accepts no more events. Cores can read its journal until that closes. Events that
     /// they don't finish stay in the journal.
     async fn stop(self, draining: Draining, config: &Config, budget: &Budget) -> Result<(), Error> {
-        // Nobody has to notice that a gateway ends which accepts nothing.
+        // A retired gateway gets no requests, so it needn't wait for load balancers to notice its end.
         let notice = if self.retirement.standing().retired {
             Duration::ZERO
         } else {

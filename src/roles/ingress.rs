@@ -55,7 +55,7 @@ pub(super) async fn open_journal(config: &Config, base: &Base) -> Result<Arc<Wal
     require_volume_size(&path, config)?;
     let (folder, options) = (path.clone(), journal_options(config));
     let clock = Arc::clone(&base.clock);
-    // Reading a long log takes time, during which it would hold up other tasks.
+    // Opening reads the journal's files, which would block other tasks for long.
     let opening = tokio::task::spawn_blocking(move || Wal::open(&folder, options, clock));
     let journal = match opening.await {
         Ok(opened) => opened.map_err(|source| Error::Journal { path, source })?,
@@ -115,7 +115,7 @@ const MIN_SEGMENTS: u64 = 3;
 /// Refuses a volume that is so small that the journal would soon take no more events, for good.
 fn require_volume_size(path: &Path, config: &Config) -> Result<(), Error> {
     let Ok(volume) = rustix::fs::statvfs(path) else {
-        // Whatever is wrong there, opening the journal says it better.
+        // If the path is unusable, opening the journal gives a clearer error.
         return Ok(());
     };
     let size = volume.f_blocks.saturating_mul(volume.f_frsize);
@@ -128,6 +128,7 @@ fn require_volume_size(path: &Path, config: &Config) -> Result<(), Error> {
         path: path.to_owned(),
         size: Bytes(size),
         needed: Bytes(needed),
+        // The journal needs a fifth more than its limit while it removes finished events.
         wanted: Bytes(config.journal.total_bytes.0 / 5 * 6),
     })
 }
@@ -190,7 +191,8 @@ impl Ingress {
         Ok((bound, newest))
     }
 
-    /// Returns the journal for a core that runs in this process.
+    /// Returns the interface through which cores use this gateway: they read its journal and what it knows of
+    /// Ingestors, send to Destinations through it, and report the number of stored Observations.
     pub(super) fn local_source(&self) -> Local {
         let journal = Arc::<Wal>::clone(&self.journal);
         Local::new(journal, self.gateway.facts())
@@ -254,8 +256,8 @@ impl Ingress {
         }
     }
 
-    /// Accepts requests for the time `notice`, then refuses new ones and finishes those that are open. All of this
-    /// takes at most `deadline`.
+    /// Keeps accepting requests for `shutdown_delay`, so that load balancers notice the stop. Then it refuses new
+    /// requests and finishes the open ones. Both steps together take at most `timeout`.
     pub(super) async fn drain(&self, notice: Duration, deadline: Duration) {
         self.gateway.leave(notice).await;
         self.gateway.drain(deadline.saturating_sub(notice)).await;

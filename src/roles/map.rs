@@ -37,7 +37,7 @@ pub(super) struct BucketOwners {
 }
 
 impl BucketOwners {
-    /// Starts to follow the versions of the map in `newest`.
+    /// Starts a task that publishes the version number of each `ShardMap` in `shard_map`.
     pub(super) fn new(newest: MapWatch, tasks: &Tasks) -> Self {
         let (sender, version) = watch::channel(0);
         let mut maps = newest.clone();
@@ -81,8 +81,7 @@ pub(super) fn follow(
 ) -> prometheus::Result<MapWatch> {
     let rejections = register_rejections(registry)?;
     let (sender, newest) = watch::channel(None);
-    // Watched as an object without a type: with one, a map that can't be read would end the watch
-    // again and again.
+    // The watch is untyped, because a typed one would fail again and again on a ShardMap that can't be parsed.
     let kind = ApiResource::erase::<ShardMap>(&());
     let api: Api<DynamicObject> = Api::namespaced_with(client, &fleet.namespace, &kind);
     let config = client::watching().fields(&format!("metadata.name={}", fleet.name));

@@ -37,7 +37,7 @@ pub(super) async fn run<R: Running>(
     start: impl Future<Output = Result<R, Error>>,
     printer: &Printer,
 ) -> Result<(), Error> {
-    // An earlier process may have left it.
+    // A ready file of an earlier process would claim that this one is ready.
     if let Some(path) = &config.ready_file {
         remove_if_exists(path).map_err(write_failed(path))?;
     }

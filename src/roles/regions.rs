@@ -62,7 +62,7 @@ pub(super) async fn open_dev(config: &Config, base: &Base) -> Result<Option<Arc<
     let authority = Dev::kept(&config.data_dir.join(DEV_DIR)).map_err(peer_failed)?;
     let identity = PeerIdentity::new(&config.fleet.name, Role::Gateway, None);
     let files = authority.issue(&identity.map_err(peer_failed)?);
-    // The process's registry has these metrics already: of the port for its cores.
+    // The metrics go to a throwaway registry: the credentials for the cores have registered the same names.
     let registry = Registry::new();
     let credentials = Credentials::load(files.map_err(peer_failed)?, &registry).await;
     open(config, credentials.map_err(peer_failed)?, base).await
@@ -99,7 +99,9 @@ struct DrainState {
     is_forbidden: bool,
 }
 
-/// Checks repeatedly whether this region accepts events, and tells gateways of other regions.
+/// Starts two tasks. One polls the `ConfigMap` that marks this region as drained. The other derives from that, the
+/// journal and the cores whether the region accepts events, and stores the result in `regions` for other regions to
+/// ask.
 async fn report_region_state(
     config: &Config,
     regions: Arc<Regions>,
@@ -109,7 +111,7 @@ async fn report_region_state(
 ) {
     let config_maps: Api<ConfigMap> = Api::namespaced(client, &config.fleet.namespace);
     let mark = region::mark(&config.fleet.name);
-    // A region that is drained must not take events when its gateway restarts.
+    // The first read is awaited, so that a restarted gateway of a drained region accepts no events.
     let first = read_drain_state(&config_maps, &mark, DrainState::default()).await;
     let (sender, drain_state) = watch::channel(first);
     spawn_until_stopped(&base.tasks, "region: drained", async move {
@@ -156,7 +158,7 @@ async fn read_drain_state(
             is_drained: config_map.is_some(),
             is_forbidden: false,
         },
-        // One that has too much to do says nothing of rights.
+        // A 429 shows that the API server is up, but not whether the request is allowed.
         Ok(Err(kube::Error::Api(status))) if status.code == 429 => DrainState {
             is_api_up: true,
             ..previous

@@ -96,8 +96,8 @@ impl Replica {
     /// Starts a replica in a process of its own, beside others. It reads events from the journals of the gateways
     /// that the configuration names.
     ///
-    /// The engine works on threads of its own, with a client of its own: whatever events cost to
-    /// decide, heartbeats and answers to challenges don't wait for it.
+    /// The engine gets its own threads and its own Kubernetes client, so that processing events never delays the
+    /// heartbeats and the answers to other replicas.
     pub(super) async fn start_standalone(
         config: &Config,
         base: &Base,
@@ -145,7 +145,8 @@ impl Replica {
             coordination: client.clone(),
             engine: client,
         };
-        let (replica, _) = Self::start(config, base, clients, None, pod, files).await?;
+        let engine_threads = None;
+        let (replica, _) = Self::start(config, base, clients, engine_threads, pod, files).await?;
         replica.engine.attach(Arc::new(ingress.local_source()));
         Ok(replica)
     }
@@ -248,10 +249,11 @@ impl Replica {
             tokio::select! {
                 biased;
                 () = ended.cancelled() => {}
-                // Without coordination nobody can say that the buckets were given away.
+                // A coordination task has panicked, so ownership is unknown and the engine must stop writing.
                 task = self.coordination.broken() => {
                     error!(%task, "coordination has ended; other cores take over the work of this one");
-                    self.engine.gate(false);
+                    let may_write = false;
+                    self.engine.gate(may_write);
                 }
                 () = engine.cancelled() => {}
             }
@@ -283,7 +285,8 @@ async fn warn_without_admission_policy(client: Client) {
                 return;
             }
             Err(failure) if matches!(failure.cause.code(), Some(401 | 403)) => {
-                // The role is of an older release. `zen-fabric check` tells it with its user's rights.
+                // The RBAC role of an older release can't read policies. `zen-fabric check` can, with its user's
+                // rights.
                 debug!(%failure, "it isn't known whether the admission policy is there");
                 return;
             }
@@ -330,8 +333,8 @@ fn fleet_options(
         place: FleetNames {
             namespace: fleet.namespace.as_str().into(),
             release: fleet.name.as_str().into(),
-            // With a kubeconfig this process runs outside the cluster, where no Pod stands for it: the
-            // garbage collector would take a Lease whose owner isn't there.
+            // The Pod owns the member Lease only inside a cluster. With a kubeconfig there is no Pod, and the
+            // garbage collector would delete a Lease whose owner doesn't exist.
             owned: config.api.kubeconfig.is_none(),
         },
         timing: Timing::default(),
@@ -415,6 +418,7 @@ impl Fleet for AdminView {
         }
     }
 
+    /// Makes this replica give its buckets away and keep running. `Input::Drain` would also end the process.
     fn drain(&self) {
         self.fleet.input(Input::Vacate);
     }
@@ -440,6 +444,7 @@ fn member_state(member: &snapshot::Member) -> String {
 struct EngineWork(engine::Handle);
 
 impl Work for EngineWork {
+    /// Tells the engine the identity, `pod#incarnation`, under which it claims buckets from now on.
     fn became(&self, holder: Holder) {
         self.0.became(Some(base::Holder::from(&holder)));
     }
@@ -456,14 +461,17 @@ impl Work for EngineWork {
         self.0.drop_buckets(buckets);
     }
 
+    /// Allows or forbids the engine to start writes.
     fn gate(&self, open: bool) {
         self.0.gate(open);
     }
 
+    /// Tells the engine which buckets it would take over if their owners died, so that it keeps their caches filled.
     fn standby(&self, buckets: Vec<Bucket>) {
         self.0.standby(buckets);
     }
 
+    /// Returns the highest epochs that the journals and the Ingestors' statuses have stored.
     fn survey(&self) -> BoxFuture<'_, Vec<Epoch>> {
         self.0.survey().boxed()
     }

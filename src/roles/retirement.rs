@@ -62,13 +62,13 @@ pub(super) struct GatewayRetirement {
     exits_when_empty: AtomicBool,
 }
 
-/// Returns whether the gateway whose journal is in the folder `journal` was retired.
+/// Returns whether the gateway whose journal is in `journal_dir` was retired.
 pub(super) fn is_retired(journal: &Path) -> bool {
     journal.join(MARKER).exists()
 }
 
-/// Takes back the retirement of a gateway that doesn't run, so that it accepts events when it is started. `journal`
-/// is the folder of its journal. Returns whether it was retired.
+/// Takes back the retirement of a gateway that doesn't run, so that it accepts events when it is started.
+/// Returns whether it was retired.
 pub fn forget(journal: &Path) -> io::Result<bool> {
     let was_retired = remove_if_exists(&journal.join(MARKER))?;
     if was_retired {
@@ -100,8 +100,8 @@ impl GatewayRetirement {
         retirement
     }
 
-    /// Lets the gateway accept requests for `notice`, and then drains it, in the background. Only the first call
-    /// counts.
+    /// Drains the gateway in the background, after it has accepted requests for another `shutdown_delay`, so that load
+    /// balancers notice. Only the first call counts.
     fn start_draining(&self, notice: Duration) {
         if self.is_retiring.swap(true, Ordering::Relaxed) {
             return;
@@ -125,6 +125,7 @@ impl GatewayRetirement {
 }
 
 impl Retiring for GatewayRetirement {
+    /// Returns the progress of the retirement: whether the gateway is drained, its backlog, and its dead letters.
     fn standing(&self) -> Retirement {
         let stats = self.journal.stats();
         Retirement {
@@ -134,9 +135,10 @@ impl Retiring for GatewayRetirement {
         }
     }
 
-    /// Marks the gateway as retired on disk, and drains it. With `end`, the process exits once its journal is empty.
+    /// Marks the gateway as retired on disk, and drains it. With `exit_when_empty`, the process exits once its journal
+    /// is empty.
     fn retire(&self, end: bool) -> io::Result<()> {
-        // It may have been taken back a moment ago: then this process ends, and the next one must know.
+        // The file is checked, not `is_retiring`: after an undo, that flag stays set until the process ends.
         if !is_retired(&self.journal_dir) {
             write_private(&self.journal_dir.join(MARKER), MARKER_TEXT.as_bytes())?;
             File::open(&self.journal_dir)?.sync_all()?;
@@ -164,6 +166,7 @@ impl Retiring for GatewayRetirement {
         Ok(())
     }
 
+    /// Takes the retirement back, and ends the process so that it is restarted. Returns whether it was retired.
     fn undo(&self) -> io::Result<bool> {
         let was_retired = forget(&self.journal_dir)? || self.is_retiring.load(Ordering::Relaxed);
         if was_retired {
@@ -176,6 +179,7 @@ impl Retiring for GatewayRetirement {
 }
 
 impl Gateway for GatewayRetirement {
+    /// Returns the gateway's state for `zen-fabric status`. A gateway counts as retired as soon as it begins to retire.
     fn status(&self) -> Status {
         let stats = self.journal.stats();
         let waits = self.readiness.waiting().into_iter();

@@ -9,7 +9,7 @@ use ops::kube::{
     failure::{Failure, Verb},
 };
 
-/// Reads the object at the path `uri` from the API server. `object` is its name in error messages.
+/// Reads the object at the path `uri` from the API server. `object_name` names it in error messages.
 pub async fn get(client: &Client, object: String, uri: String) -> Result<Value, Failure> {
     call::send_for(client, Call::new(Verb::Get, object, uri)).await
 }
@@ -26,12 +26,13 @@ pub async fn get_optional(
     }
 }
 
-/// Reads an answer of the API server that is no Kubernetes object, such as one that it passes on from a Pod.
+/// Reads a response of the API server as bytes, such as one that it proxies from a Pod.
 pub async fn get_raw(client: &Client, object: String, uri: String) -> Result<Bytes, Failure> {
     call::send(client, Call::new(Verb::Get, object, uri)).await
 }
 
-/// Lists objects of the API server page by page, and returns what `parse` finds in them. `path` may have a query.
+/// Lists objects page by page, and collects the `Some` results of `parse`. `path` may have a query. `object_name` names
+/// the list in error messages.
 pub async fn list<T>(
     client: &Client,
     object: &str,
@@ -92,7 +93,7 @@ pub fn text_at<'v>(object: &'v Value, pointer: &str) -> &'v str {
     text.unwrap_or_default()
 }
 
-/// Escapes text for a URL's query: continue tokens are base64, whose `+`, `/` and `=` mean something there.
+/// Percent-encodes a query value: continue tokens are base64, whose `+`, `/` and `=` are special in a URL.
 pub fn escape_query(text: &str) -> String {
     text.bytes().map(call::percent).collect()
 }

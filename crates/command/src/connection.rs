@@ -26,7 +26,7 @@ pub enum ClusterAccess {
 
 /// Chooses the cluster: by `--kubeconfig`, else by variables, else the Pod's own, else `kubectl`'s default.
 pub fn choose_access(flag: Option<&Path>, environment: &Environment) -> Option<ClusterAccess> {
-    // KUBECONFIG may name several; what is meant by "current" is in the first.
+    // KUBECONFIG may list several files. Only the first one is used.
     let first_of_kubeconfig =
         || non_empty_variable(environment, "KUBECONFIG").and_then(|paths| paths.split(':').next());
     let variable =

@@ -103,7 +103,7 @@ impl fmt::Display for Failure {
         let mut cause = self.error.source();
         while let Some(error) = cause {
             let text = error.to_string();
-            // Some libraries put the cause into their own words as well.
+            // Some errors already end with the text of their cause, which isn't printed twice.
             if !outer_text.ends_with(&text) {
                 writeln!(f, "  because: {text}")?;
             }
@@ -139,7 +139,7 @@ pub fn table_with<const N: usize>(
     rows.iter().map(line).collect()
 }
 
-/// Replaces control characters in a server's answer, which a terminal would obey.
+/// Replaces control characters, except line breaks, by spaces, so that untrusted text can't control the terminal.
 pub fn printable(text: &str) -> String {
     let is_obeyed = |char: char| char.is_control() && char != '\n';
     text.trim_end().replace(is_obeyed, " ")

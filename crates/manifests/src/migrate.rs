@@ -115,6 +115,7 @@ pub fn migrate(documents: &[Document]) -> Result<Migrated, serde_saphyr::ser::Er
     Ok(migrated)
 }
 
+/// Converts one object of Zen Watcher. An `Ingester` with several sources becomes several Ingestors.
 fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
     let (group, version) = text_at(object, "/apiVersion")
         .split_once('/')
@@ -144,7 +145,8 @@ fn append_yaml(
 ) -> Result<(), serde_saphyr::ser::Error> {
     let mut object = serde_saphyr::to_string(&converted.object)?;
     if object.contains(is_obeyed) {
-        // Such characters are printed escaped, which YAML reads in quotes alone. JSON is YAML, too.
+        // The output stream escapes control characters, and YAML reads escapes only in quoted strings. So the object
+        // is written as JSON, which quotes all strings and is valid YAML.
         object = format!("{:#}", converted.object);
     }
     if !text.is_empty() {

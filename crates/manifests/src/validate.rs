@@ -183,7 +183,7 @@ pub fn validate(inputs: &[Input]) -> Report {
                 match kind(&document.object) {
                     "Ingestor" => match parse(object) {
                         Ok(ingestor) => accepted.push(Accepted { document, ingestor }),
-                        // The server's own words come first.
+                        // The server's complaints are reported instead of the parser's.
                         Err(_) if !faults.is_empty() => {}
                         Err(fault) => faults.push(fault),
                     },
@@ -220,7 +220,7 @@ fn parse<K: DeserializeOwned>(object: Value) -> Result<K, Complaint> {
     serde_json::from_value(object).map_err(|why| error("", why))
 }
 
-/// Returns the places that `kubectl` reads in another way than was meant, or not at all, for lack of quotes.
+/// Returns complaints about unquoted YAML keys and values that `kubectl` misreads or can't parse.
 fn quoting_faults(document: &Document) -> Vec<Complaint> {
     let renamed = document.renamed().into_iter().map(|(field, name)| {
         let why =
@@ -290,7 +290,7 @@ fn duplicate_documents(documents: &[Document]) -> Vec<(&Document, Complaint)> {
         let group = version.split_once('/').map_or("", |(group, _)| group);
         let key = format!("{group}/{}/{namespace}/{name}", kind(object));
         let first = *first_by_key.entry(key).or_insert(document);
-        // Files that can be applied by themselves each have their namespace.
+        // Self-contained files often repeat the same Namespace, which is harmless.
         let is_same_namespace = kind(object) == "Namespace" && first.object == *object;
         if !ptr::eq(first, document) && !is_same_namespace {
             let why = format!(

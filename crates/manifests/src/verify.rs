@@ -264,7 +264,8 @@ async fn judge_capture(
     ))
 }
 
-/// Checks the captured request as a gateway would, and looks for the cause if its signature doesn't fit.
+/// Adds the results of a gateway's checks to the report, with advice if the signature is wrong. If the capturing tool
+/// has reformatted the body, the checks use the reconstructed body that the sender signed.
 fn add_checks(
     mut report: Report,
     endpoint: &Endpoint,
@@ -322,7 +323,8 @@ pub(super) fn endpoint_of(target: &str) -> Option<(&str, &str)> {
     path.strip_prefix("/hooks/")?.split_once('/')
 }
 
-/// Checks whether the request was sent to the Ingestor's endpoint. `path` is `None` if it was captured elsewhere.
+/// Checks whether the request was sent to the Ingestor's endpoint. Both results are texts for the report. `path` is the
+/// namespace and name in the request's URL; `None` if that isn't a `/hooks/` URL, as with a request bin.
 fn check_route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String, String> {
     let own_path = paths::path_of(ingestor);
     let (namespace, name) =

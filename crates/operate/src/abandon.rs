@@ -78,6 +78,7 @@ fn missing_hint(missing: &[Missing]) -> String {
     format!("; these are: {}", names.join(", "))
 }
 
+/// Gives up the events that wait in a long-missing gateway, by removing them from the status of each Ingestor.
 pub async fn run(
     args: &Args,
     environment: &Environment,
@@ -113,7 +114,7 @@ pub async fn run(
 async fn ingestors_with_waiting_events(client: &Client) -> Result<Vec<Ingestor>, ApiFailure> {
     let parse_if_waiting = |object: &Value| {
         let waiting = object.pointer("/status/waiting")?.as_array()?;
-        // One that can't be read is of another release, whose statuses name no gateway.
+        // An Ingestor that can't be parsed is skipped: it is from another release, whose statuses name no gateway.
         (!waiting.is_empty()).then(|| serde_json::from_value(object.clone()).ok())?
     };
     list_ingestors(client, parse_if_waiting).await
@@ -188,7 +189,7 @@ async fn give_up(
                 };
                 ingestor = latest;
             }
-            // It is gone, and its events with it.
+            // The Ingestor was deleted, so there is nothing left to give up.
             Err(failure) if failure.cause.code() == Some(404) => return Ok(None),
             Err(failure) => {
                 let (ingestor, source) = (full_name(&ingestor), Box::new(failure));

@@ -55,6 +55,8 @@ enum Error {
     NoPlan(String),
 }
 
+/// Shows a remediation's plan, asks for confirmation, writes the decision to `spec.approval`, and waits for the
+/// outcome.
 pub async fn run(
     args: &Args,
     environment: &Environment,
@@ -88,7 +90,7 @@ pub async fn run(
         let object = format!("remediation {}", args.remediation);
         cluster::merge_patch(&client, object, format!("{path}/{name}"), &patch).await
     };
-    // The same decision again would change nothing, so that nobody would carry it out.
+    // An identical patch wouldn't change the object, so no core would act on it. The old approval is cleared first.
     if serde_json::to_value(&remediation.spec.approval)? == approval {
         write_approval(&Value::Null).await?;
     }
@@ -153,7 +155,7 @@ fn print_plan(
     for change in &changes {
         writeln!(streams.out, "  {change}")?;
     }
-    // Whoever decides may read the patch, but not always the object.
+    // The status redacts possible secrets as `…`. The approver may read the patch, so it is shown in full.
     let is_hidden = changes.iter().any(|change| change.contains('…'));
     if is_hidden && let Ok(Some(patch)) = remedy::plan::patch(remediation) {
         writeln!(

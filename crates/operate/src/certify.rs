@@ -190,7 +190,7 @@ async fn ensure_ca_in_secret(
     });
     match cluster::create(&client, object.clone(), collection, &secret).await {
         Ok(_) => Ok(CREATED),
-        // Another one was quicker: its authority is as good.
+        // Another process has created the Secret meanwhile, so its CA is used.
         Err(failure) if failure.cause.code() == Some(409) => match get_secret().await? {
             Some(secret) => check_existing_ca(object, secret),
             None => Err(failure.into()),
@@ -213,6 +213,7 @@ fn check_existing_ca(object: String, secret: Value) -> Result<&'static str, Fail
     Ok(ALREADY_EXISTS)
 }
 
+/// Issues the certificate of one core or gateway. With `--watch`, it then keeps renewing it.
 async fn run_peer(args: &Peer, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let role = match args.role {
         PeerRole::Core => Role::Core,
@@ -220,7 +221,7 @@ async fn run_peer(args: &Peer, streams: &mut Streams<'_>) -> Result<Exit, Failur
     };
     let identity =
         PeerIdentity::new(&args.fleet, role, args.pod_name.as_deref()).map_err(Failure::usage)?;
-    // Before the authority is read: one that is replaced meanwhile then counts as new.
+    // The digest is taken before `issue` reads the CA, so that a CA that is replaced in between causes a renewal.
     let signer_digest = ca_digest(&args.ca);
     issue(args, &identity)?;
     writeln!(streams.out, "{}: {identity}", args.out.display())?;
@@ -245,7 +246,8 @@ fn ca_digest(dir: &Path) -> Option<[u8; 32]> {
     Some(digest.finalize().into())
 }
 
-/// Renews the certificate until a signal comes. A failure leaves the old one in place, and `/readyz` says why.
+/// Renews the certificate when it gets old or the CA is replaced, until a stop signal. `signer_digest` identifies the
+/// CA that signed the current one. After a failure the old certificate stays in place, and `/readyz` says why.
 async fn keep_renewing(
     args: &Peer,
     identity: &PeerIdentity,

@@ -90,6 +90,7 @@ pub(super) fn finding(ok: bool, if_ok: impl Into<String>, if_not: impl Into<Stri
     Finding { ok, text }
 }
 
+/// Repeats all checks until they pass or `--timeout` is over, and prints the findings of the last round.
 pub async fn run(
     args: &Args,
     environment: &Environment,
@@ -143,7 +144,7 @@ async fn run_checks(
     for note in grants::cross_namespace_notes(&fleet_client).await {
         writeln!(streams.err, "note: {note}")?;
     }
-    // A user who may not read Ingestors has got a note already.
+    // An error is ignored: `check_fleet` has already printed a note if Ingestors can't be listed.
     let endpoints = incoming::check_endpoints(client).await;
     findings.extend(endpoints.unwrap_or_default());
     findings.extend(check_namespace_annotations(client).await);
@@ -169,7 +170,7 @@ async fn check_processes(
     }
     let runs_in_cluster =
         choose_access(args.kubeconfig.as_deref(), environment) == Some(ClusterAccess::Pod);
-    // A fleet that somebody has installed in another way has none of these Pods.
+    // The Pods are found by the chart's labels, so a fleet that was installed without the chart has none.
     let pods = admin_pods::list_running(fleet_client, "core,gateway").await;
     let pods = pods.unwrap_or_default();
     let requests = pods.iter().map(|pod| async {
@@ -181,7 +182,8 @@ async fn check_processes(
         }
     });
     let answers = join_all(requests).await;
-    // Some API servers reach no Pod, and some users may not ask for it: no fault of the fleet.
+    // If all proxied requests fail, the API server can't reach Pods or the user lacks `pods/proxy`. That is no fault
+    // of the fleet, so it is only a note.
     if !runs_in_cluster
         && let Some(Err(why)) = answers.first()
         && answers.iter().all(Result::is_err)
@@ -207,7 +209,7 @@ pub(super) async fn check_fleet(
 ) -> Result<Vec<Finding>, Failure> {
     let mut findings = vec![check_leader(fleet_client, lease_timeout).await?];
     findings.extend(release::check_rollouts(fleet_client).await);
-    // A user who may not read Ingestors is told so below.
+    // An error is ignored: `fleet_client.read` below prints a note if Ingestors can't be listed.
     if let Ok(missing) = abandon::missing_gateways(&fleet_client.client).await {
         findings.extend(check_missing_gateways(&missing));
     }
@@ -225,7 +227,8 @@ pub(super) async fn check_fleet(
     Ok(findings)
 }
 
-/// Checks whether there is a leader: the Lease must be renewed within `timeout`, whatever clocks say.
+/// Checks whether the leader is alive: its Lease's `resourceVersion` must change within `timeout`. No clock is
+/// compared.
 async fn check_leader(fleet_client: &FleetClient, timeout: Duration) -> Result<Finding, Failure> {
     let Some((holder, first_version)) = fleet_client.leader().await? else {
         return Ok(Finding::failed(
@@ -255,11 +258,8 @@ fn check_missing_gateways(missing: &[Missing]) -> Vec<Finding> {
     if missing.is_empty() {
         return vec![Finding::passed("no events wait in missing gateways")];
     }
-    let problem = |Missing {
-                       gateway,
-                       since,
-                       events,
-                   }: &Missing| {
+    let problem = |missing: &Missing| {
+        let (gateway, since, events) = (&missing.gateway, &missing.since, missing.events);
         Finding::failed(format!(
             "gateway {gateway} hasn't responded since {since}, and {events} accepted events wait on its volume: bring it back, or give them up (zen-fabric abandon {gateway})"
         ))
@@ -336,7 +336,7 @@ fn check_cores_active(map: &ShardMapSpec) -> Finding {
     for (pod, member) in &map.members {
         match member.state {
             MemberState::Active => active += 1,
-            // The dead stay in the map for a while. Their buckets have a check of their own.
+            // Dead cores stay in the ShardMap for a while. `check_bucket_owners` reports their buckets.
             MemberState::Down => {}
             MemberState::Draining | MemberState::Unreachable => {
                 inactive.push(format!("{} is {:?}", pod.0, member.state));

@@ -140,7 +140,7 @@ impl Selection {
         if let Some(labels) = &self.selector {
             query = format!("&labelSelector={}", escape_query(labels));
         }
-        // A field selector knows no "or", so it names what is to stay.
+        // Field selectors have no "or", so the severities that weren't selected are excluded instead.
         let mut excluded = vec!["critical", "high", "medium", "low", "info"];
         let is_excluded = |severity| !self.severity.contains(&severity);
         excluded.retain(|name| parse_severity(name).is_ok_and(is_excluded));
@@ -166,8 +166,8 @@ impl Selection {
         Ok((page.items, next))
     }
 
-    /// Returns whether the command removes an Observation. One that still counts repetitions of its event stays:
-    /// otherwise the next repetition would create it anew.
+    /// Returns whether an Observation is old enough to be removed. One whose dedup window is still open stays: the next
+    /// duplicate of its event would create it again.
     fn selects(&self, object: &Aging, now: Millis) -> bool {
         let created = object.metadata.creation_timestamp.as_ref();
         let age = created.map_or(0, |at| now.0.saturating_sub(at.0.as_millisecond()));
@@ -211,7 +211,7 @@ impl Selection {
         loop {
             let selected;
             (selected, next) = match self.list_page(observations, next.as_deref()).await {
-                // The API server forgets a list after some minutes. The rest is in a new list.
+                // The continue token has expired. A new list has the Observations that are left.
                 Err(failure) if next.is_some() && failure.cause.code() == Some(410) => {
                     next = None;
                     continue;

@@ -19,13 +19,13 @@ pub fn run(
     let loaded = Loaded::of(environment, &args.flags).map_err(Failure::usage)?;
     let effective = loaded.effective();
     let width = |length: fn(&config::Effective) -> usize| effective.iter().map(length).max();
-    let name = width(|value| value.name.len()).unwrap_or_default();
-    let value = width(|value| value.value.len()).unwrap_or_default();
+    let name_width = width(|value| value.name.len()).unwrap_or_default();
+    let value_width = width(|value| value.value.len()).unwrap_or_default();
     for setting in &effective {
+        let (name, value, origin) = (&setting.name, &setting.value, &setting.origin);
         writeln!(
             streams.out,
-            "{:name$}  {:value$}  {}",
-            setting.name, setting.value, setting.origin
+            "{name:name_width$}  {value:value_width$}  {origin}"
         )?;
     }
     Ok(Exit::Success)

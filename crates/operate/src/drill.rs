@@ -201,7 +201,7 @@ fn duration_up_to(text: &str, max: Duration) -> Result<Duration, String> {
     Ok(parsed)
 }
 
-/// Runs a drill. Exit code 1 says that the fleet has failed; 2, that something kept the drill from a verdict.
+/// Runs a drill. Exit code 1 means that the fleet failed it, and 2 that the drill itself couldn't be completed.
 pub async fn run(
     args: &Args,
     environment: &Environment,
@@ -211,13 +211,15 @@ pub async fn run(
     outcome.map_err(|failure| failure.exiting(Exit::Usage))
 }
 
+/// Checks that the fleet is healthy, evicts a Pod or drains the region while test events are sent, and prints the
+/// report.
 async fn drill(
     args: &Args,
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let http = Http::without_pooling(args.ca.as_deref())?;
-    // A drill whose report can't be written would have to be repeated.
+    // The report's folder is tested first, so that no drill is wasted on a report that can't be written.
     if let Some(dir) = &args.report {
         write_file(dir, ".drill", "")?;
         drop(fs::remove_file(dir.join(".drill")));
@@ -290,7 +292,8 @@ struct Drill<'a> {
 }
 
 impl Drill<'_> {
-    /// Returns the handle for the drill's objects in a cluster. `regions` may store its events.
+    /// Returns the handle for the drill's Ingestor, Secret and Observations in a cluster. `regions` becomes the
+    /// Ingestor's `spec.placement`.
     fn fixture(&self, client: &Client, regions: &[&str]) -> Fixture {
         let namespace = self.args.events_namespace.as_deref();
         let namespace = namespace.unwrap_or_else(|| self.fleet_client.namespace());
@@ -329,7 +332,7 @@ impl Drill<'_> {
     }
 
     /// Stops the traffic, waits for its last Observations, and judges it. `findings` say how the fleet has recovered
-    /// from the disturbance, which `what` describes.
+    /// from the disturbance, which `description` names.
     async fn conclude(
         &self,
         traffic: &Traffic,
@@ -360,7 +363,7 @@ impl Drill<'_> {
 
     fn limits(&self) -> Limits {
         let args = self.args;
-        // Where an outage was accepted, only what was asked for is a limit.
+        // With `--accept-outage` there are no default limits: only those of flags apply.
         let is_strict = !args.accept_outage;
         let default = |seconds| is_strict.then_some(Duration::from_secs(seconds));
         Limits {

@@ -74,6 +74,7 @@ pub async fn run(
     }
 }
 
+/// Prints at most `limit` dead letters, as a table or as lines of JSON.
 async fn list(
     client: &Client,
     limit: usize,
@@ -116,7 +117,8 @@ fn table(letters: &[Summary]) -> String {
             one_line(&letter.message),
         ]
     }));
-    output::table_with(&rows, [24, 24, 18, 8, 32, 0], " ")
+    let min_widths = [24, 24, 18, 8, 32, 0];
+    output::table_with(&rows, min_widths, " ")
 }
 
 /// Replaces control characters by spaces: a dead letter's message may hold what a sender wrote.
@@ -154,6 +156,7 @@ async fn replay(
 /// Number of dead letters that `replay --all` reads at once.
 const REPLAY_PAGE: usize = 500;
 
+/// Replays every dead letter that wasn't replayed before, page by page.
 async fn replay_all(client: &Client, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let mut exit = Exit::Success;
     let mut after: Option<String> = None;
@@ -161,7 +164,8 @@ async fn replay_all(client: &Client, streams: &mut Streams<'_>) -> Result<Exit, 
         let Page { items, next } = client.list(after.as_deref(), REPLAY_PAGE).await?;
         let pending = items.into_iter().filter(|letter| !letter.replayed);
         let ids: Vec<String> = pending.map(|letter| letter.id).collect();
-        if replay(client, &ids, false, streams).await? != Exit::Success {
+        let force = false;
+        if replay(client, &ids, force, streams).await? != Exit::Success {
             exit = Exit::Failure;
         }
         match next {

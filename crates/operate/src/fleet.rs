@@ -87,7 +87,8 @@ impl Fleet {
         outlook(&self.map, &self.leases)
     }
 
-    /// Returns a number of Ingestors, or `None` if the loads are unknown, so that the number means nothing.
+    /// Returns `load`, a number of Ingestors, or `None` if the Ingestors weren't listed, so that the number is
+    /// meaningless.
     pub(super) fn known_load(&self, load: u64) -> Option<u64> {
         self.loads.is_some().then_some(load)
     }
@@ -193,13 +194,13 @@ impl FleetClient {
         })
     }
 
-    /// Returns whether the API server has an admission policy with this name, and a binding for it. `None`: it
-    /// knows no such policies, or they may not be read.
+    /// Returns whether the admission policy `name` and its binding both exist. `None`: the API server doesn't serve
+    /// these kinds, or the user may not read them.
     pub(crate) async fn has_policy(&self, name: &str) -> Option<bool> {
         let client = &self.client;
         for kind in fence::KINDS {
             let collection = fence::collection(kind);
-            // An API server that doesn't know the kind answers 404 to the list as well.
+            // The list comes first, to tell an unknown kind from a missing object: a `get` answers 404 for both.
             list(client, kind, &collection, |_| Some(())).await.ok()?;
             let (object, uri) = (format!("{kind} {name}"), format!("{collection}/{name}"));
             if get_optional(client, object, uri).await.ok()?.is_none() {
@@ -252,7 +253,7 @@ async fn ingestor_uid(
 pub(super) fn read_file(path: &Path, streams: &mut Streams<'_>) -> Result<Fleet, Error> {
     let not_a_map = |why: String| Error::NotAMap(path.to_owned(), why.into());
     let mut text = String::new();
-    // A longer text can't be a map.
+    // The read is bounded: no valid ShardMap is longer.
     let max_bytes = u64::try_from(2 * text::MOST_BYTES).unwrap_or(u64::MAX);
     let result = if path == Path::new("-") {
         streams.input.take(max_bytes).read_to_string(&mut text)

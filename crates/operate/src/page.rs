@@ -23,7 +23,7 @@ pub fn run(
 ) -> Result<Exit, Failure> {
     let data_dir = replicas::data_dir(args.data_dir.as_deref(), environment)?;
     let (token, url) = Token::read_file(&data_dir, PAGE_FILE)?;
-    // The page answers loopback alone, which `kubectl port-forward` leads to, whatever address the gateway binds.
+    // The page is served only to loopback clients, such as `kubectl port-forward`. So only the port is taken.
     let port = url.rsplit(':').next().unwrap_or_default();
     let link = token.link(&format!("http://127.0.0.1:{port}"));
     writeln!(streams.out, "{link}")?;

@@ -45,6 +45,7 @@ pub struct Client {
 }
 
 impl Client {
+    /// Creates a client with the admin token in `data_dir`. `url` replaces the admin URL that is stored there.
     pub fn new(data_dir: &Path, url: Option<&str>) -> Result<Self, Error> {
         let (token, stored_url) = Token::read(data_dir)?;
         let base = url.map_or(stored_url, str::to_owned);
@@ -60,7 +61,7 @@ impl Client {
         self.request(Method::GET, "/tallies", None).await
     }
 
-    /// Lists at most `limit` dead letters, from the one behind `after`.
+    /// Lists at most `limit` dead letters. `after` is the cursor `next` of the previous page.
     pub async fn list(&self, after: Option<&str>, limit: usize) -> Result<Page, Error> {
         let after = after.map(|after| format!("&after={after}"));
         let path = format!("/events?limit={limit}{}", after.unwrap_or_default());
@@ -96,6 +97,7 @@ impl Client {
         self.request(Method::POST, "/retire?undo=true", None).await
     }
 
+    /// Sends a request with the admin token, and parses the JSON response. Only the replay of a dead letter has a body.
     async fn request<T: DeserializeOwned>(
         &self,
         method: Method,

@@ -81,6 +81,7 @@ enum Command {
     },
 }
 
+/// Runs a subcommand of `zen-fabric ring` on the `ShardMap` of a cluster or a file. Nothing is changed.
 pub async fn run(
     args: &Args,
     environment: &Environment,

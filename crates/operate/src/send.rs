@@ -108,7 +108,7 @@ pub async fn run(
         scheme,
         body,
     };
-    // The certificate is shown in the handshake, and not in a request.
+    // For `mtls`, the secret is a client certificate with its key, which the TLS handshake uses.
     let identity = secret.as_ref().filter(|_| args.scheme.about.name == "mtls");
     let client = Client::with_identity(identity, args.ca_file.as_deref())?;
     deliver::send_all(&client, &template, args, streams).await

@@ -31,7 +31,7 @@ pub async fn run(
     let replicas = args.replica_flags.replicas(environment)?;
     let answers = match replicas::core_statuses(&replicas).await {
         Ok(answers) => answers,
-        // A gateway knows nothing of the fleet, and something of itself.
+        // No core answers. If the process is a gateway, its own status is shown instead.
         Err(error) => {
             let gateway = replicas::gateway_status(&replicas).await.ok_or(error)?;
             match args.output {
@@ -52,10 +52,11 @@ pub async fn run(
 
 fn print_gateway(gateway: &gateway::Status, out: &mut dyn io::Write) -> io::Result<()> {
     writeln!(out, "gateway   {}", gateway.gateway)?;
-    if gateway.waits.is_empty() {
+    let unready_reasons = &gateway.waits;
+    if unready_reasons.is_empty() {
         writeln!(out, "events    are accepted")?;
     }
-    for why in &gateway.waits {
+    for why in unready_reasons {
         writeln!(out, "not ready {why}")?;
     }
     let mib = |bytes: u64| bytes.div_ceil(1 << 20);
@@ -73,6 +74,7 @@ fn print_gateway(gateway: &gateway::Status, out: &mut dyn io::Write) -> io::Resu
     )
 }
 
+/// Prints a summary of the fleet, a table of its cores, and one of the first Ingestors that follow objects or logs.
 fn print_fleet(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
     let (members, sources) = (&status.members, &status.sources);
     writeln!(out, "fleet     {}, region {}", status.fleet, status.region)?;

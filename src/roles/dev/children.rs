@@ -239,7 +239,7 @@ impl Pod {
     }
 
     fn notify(&self, notice: Notice) {
-        // When the queue is full, so many lines wait that nobody misses this one.
+        // If the queue is full, the message is dropped: it is only a line for the terminal.
         self.shared.notices.try_send(notice).ok();
     }
 
@@ -260,10 +260,11 @@ impl Pod {
             .spawn()
     }
 
-    /// Waits for the end of a child process. Returns `None` if `dev` has stopped it.
+    /// Waits for a child process to exit, and reports when it becomes ready. If `dev` stops first, this sends SIGTERM,
+    /// waits for the exit, and returns `None`.
     async fn supervise(&self, child: &mut Child, pid: u32) -> Option<ExitStatus> {
         let stop = self.shared.tasks.token();
-        // Held open as long as the child lives; `wait` would close it.
+        // The child exits when its standard input closes, and `wait` would close it. So the pipe is kept here.
         let _input = child.stdin.take();
         let mut is_starting = true;
         loop {
@@ -293,8 +294,7 @@ impl Pod {
         (ready.pid == pid).then_some(ready.holder)
     }
 
-    /// Reports that a child process works again after a restart. Its first start is not reported: `dev` says that
-    /// it is ready.
+    /// Marks the Pod as ready. After a restart it also queues a message for the terminal; the first start needs none.
     fn report_recovery(&self, holder: String, pid: u32) {
         let ready = &self.shared.ready;
         let is_first_start = ready.send_if_modified(|ready| ready.insert(self.index));

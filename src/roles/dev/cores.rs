@@ -67,7 +67,7 @@ impl Cores {
         api: &ApiServer,
         ingress: &Ingress,
     ) -> Result<Self, Error> {
-        // Free ones will do: nobody but this process and its cores uses these ports.
+        // Port 0 picks a free port. Only this process and its cores use these ports.
         let mut config = loaded.config.clone();
         config.fleet.peer_port = 0;
         config.fleet.journal_port = 0;
@@ -136,7 +136,7 @@ impl Cores {
 
     /// Waits until each core has been ready once.
     pub(super) async fn ready(&self) {
-        // The gates of a core in this process are among those for which the caller waits, too.
+        // An in-process core needs no wait here: the caller also waits for this process's readiness gates.
         if let Self::Children(cores) = self {
             cores.children.ready().await;
             cores.gate.open();

@@ -238,8 +238,8 @@ fn new_namespace() -> Namespace {
     let mut namespace: Namespace = named(NAMESPACE);
     let annotations = namespace.annotations_mut();
     annotations.insert(PROGRESS.to_owned(), BEGUN.to_owned());
-    // The files of samples have this namespace, too. `kubectl apply` removes the fields that this annotation lists
-    // and the file lacks: none.
+    // Users apply example files that contain this Namespace too. With an empty last-applied configuration,
+    // `kubectl apply` removes none of its fields.
     annotations.insert(LAST_APPLIED.to_owned(), "{}\n".to_owned());
     namespace
 }

@@ -68,6 +68,7 @@ impl Takeovers {
             .collect();
         let owners = &self.owners;
         let mut completed = Vec::new();
+        // A death stays pending until each of its buckets has a new owner.
         self.pending.retain(|death| {
             let mut new_owners: BTreeMap<Holder, usize> = BTreeMap::new();
             for (bucket, dead_owner) in &death.buckets {

@@ -55,7 +55,9 @@ pub(super) enum MapNews {
 }
 
 impl Follower {
-    /// Accepts a received map if it is sound, and newer than the current one or of a new object.
+    /// Accepts a `ShardMap` from the watch if it is valid, and either has a higher version or a new UID. A new UID
+    /// means that the object was recreated. The old UID is then refused, because a lagging API server may show it
+    /// again.
     pub(super) fn observe(&mut self, stored: Stored) -> MapNews {
         let map = match stored.record {
             Record::Map(map) => map,
@@ -97,6 +99,7 @@ impl Follower {
         MapNews::Newer(map)
     }
 
+    /// Records a rejection. `is_first` is false if the previous map was refused for the same reason.
     fn refuse(&mut self, why: MapRejection, message: Arc<str>) -> MapNews {
         let is_first = self.last_rejection.replace(why) != Some(why);
         MapNews::Refused {

@@ -30,6 +30,7 @@ pub(super) async fn run(fleet: edge::Handle, engine: engine::Handle, gate: Gate)
         is_prepared.store(true, Ordering::Relaxed);
     };
     let updating_gate = async {
+        // A namesake is another process that is in the fleet under this Pod's name.
         let mut namesake = fleet.namesake();
         loop {
             let other = namesake.borrow_and_update().clone();

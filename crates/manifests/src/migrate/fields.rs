@@ -142,6 +142,7 @@ fn pointer(path: &str) -> String {
     format!("/{}", path.replace('.', "/"))
 }
 
+/// Appends the non-empty fields at or below `path` to `unmapped`, each with the advice from [`REPLACEMENTS`].
 fn collect_unmapped(value: &Value, path: &str, unmapped: &mut Vec<UnmappedField>) {
     if is_empty_value(value) {
         return;

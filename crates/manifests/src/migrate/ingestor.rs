@@ -18,6 +18,7 @@ struct IngestorName {
     namespace: Option<String>,
 }
 
+/// Converts an `Ingester` of Zen Watcher to one Ingestor for each of its sources. All get the rest of the old spec.
 pub(super) fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
     let spec = object.get("spec").cloned().unwrap_or_default();
     let mut old = Fields { spec };
@@ -80,6 +81,7 @@ fn convert_source(
     Ok(Converted { object, unmapped })
 }
 
+/// Converts an informer source. If it watches another namespace, the Ingestor (`target`) is moved to that namespace.
 fn convert_informer(
     old: &mut Fields,
     target: &mut IngestorName,
@@ -146,7 +148,7 @@ fn convert_webhook(
     if let Some(auth) = convert_auth(old, unmapped) {
         set(&mut new, "auth", vec![auth]);
     }
-    // The gateway chooses what comes before the last part of the URL.
+    // Only the last segment of the old path is kept: all endpoints are at /hooks/NAMESPACE/PATH.
     let path = old.take_text("webhook.path").unwrap_or_default();
     let path = path.rsplit('/').find(|part| !part.is_empty());
     let path = path.map(|part| part.to_lowercase().replace(['_', '.'], "-"));

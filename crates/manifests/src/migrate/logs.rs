@@ -72,7 +72,8 @@ fn take_patterns(old: &mut Fields) -> Vec<Pattern> {
     patterns
 }
 
-/// Returns a field of `normalize` whose value comes from the first pattern that a line matches, or is `otherwise`.
+/// Returns a field of `normalize` that gives `value_of` the first pattern that a log line matches, or else `otherwise`.
+/// The field is a chain of CEL conditionals: `condition ? value : … : otherwise`.
 fn first_match(
     patterns: &[Pattern],
     value_of: impl Fn(&Pattern) -> String,

@@ -46,6 +46,7 @@ pub(super) fn round_to_count(number: f64) -> u64 {
     (number.round() as u64).max(1)
 }
 
+/// Converts a priority of Zen Watcher, from 0 to 1, to a severity.
 pub(super) fn severity_by_priority(priority: f64) -> &'static str {
     let highest_reached = SEVERITIES.iter().find(|(_, lowest)| priority >= *lowest);
     highest_reached.map_or("info", |(name, _)| name)
@@ -67,7 +68,7 @@ pub(super) fn category_by_domain(domain: String) -> String {
 
 /// Returns a list or a text as a literal of the expression language CEL.
 pub(super) fn cel_literal(value: impl Into<Value>) -> String {
-    // JSON's texts and lists are CEL's, too.
+    // JSON strings and arrays are valid CEL literals.
     value.into().to_string()
 }
 
@@ -98,6 +99,7 @@ pub(super) fn convert_spec(
     is_informer: bool,
     unmapped: &mut Vec<UnmappedField>,
 ) -> Map<String, Value> {
+    // Mapping rules are in `normalization`, and in the `mapping` of each destination that writes Observations.
     let mut sections = vec!["normalization".to_owned()];
     for index in 0..MAX_LIST_ITEMS {
         let at = |field: &str| format!("destinations.{index}.{field}");
@@ -130,7 +132,8 @@ pub(super) fn convert_spec(
     spec
 }
 
-/// Takes `field` out of each of these sections of the old spec, and returns the first value.
+/// Calls `take` with the path `SECTION.field` for each section, and returns the first value. All sections are visited,
+/// because a field that isn't taken out of the old spec is reported as having no counterpart.
 fn take_first<T>(
     sections: &[String],
     field: &str,
@@ -174,7 +177,7 @@ fn convert_normalize(
     for (name, expression) in &expressions {
         set(&mut details, name, json!({ "expression": expression }));
     }
-    // Details held the whole event.
+    // Zen Watcher stored the whole event in `details`, so it is kept there as `raw`.
     set(&mut details, "raw", json!({ "expression": "body" }));
     set(&mut new, "details", details);
     (new.into(), expressions)
@@ -212,6 +215,7 @@ fn with_transform(old: &mut Fields, transform_path: &str, expression: String) ->
     }
 }
 
+/// Converts the tables `priority` and `severityMap`, which map values in events to severities, to `normalize.severity`.
 fn convert_severity(old: &mut Fields, sections: &[String]) -> Value {
     let mut map = BTreeMap::new();
     let take = |path: &str| old.take_with(path, |value| value.as_object().cloned());
@@ -228,11 +232,12 @@ fn convert_severity(old: &mut Fields, sections: &[String]) -> Value {
     }
     let texts: Vec<&String> = map.keys().collect();
     let texts = cel_literal(json!(texts));
-    // Any field of the event that has one of the values.
+    // The expression picks the first top-level value of the body that is a key of `map`.
     let expression = format!("body.filter(name, body[name] in {texts}).map(name, body[name])[?0]");
     json!({ "expression": expression, "map": map, "default": "medium" })
 }
 
+/// Converts the minimum severity, and the lists `include…`, `exclude…` and `ignore…`, to filters with CEL conditions.
 fn convert_filters(old: &mut Fields) -> Vec<Value> {
     let sections = ["processing.filter", "filters", "filter"].map(str::to_owned);
     if take_first(&sections, "enabled", |path| old.take_bool(path)) == Some(false) {
@@ -250,6 +255,7 @@ fn convert_filters(old: &mut Fields) -> Vec<Value> {
     let by_priority = by_priority.map(severity_by_priority);
     if let Some(lowest) = by_name.as_deref().or(by_priority) {
         let names = SEVERITIES.map(|(name, _)| name);
+        // The names are ordered from the highest down. An unknown `lowest` matches none, so all severities are kept.
         let down_to_lowest = names.split_inclusive(|name| *name == lowest).next();
         let list = cel_literal(down_to_lowest.unwrap_or_default());
         add("severity", format!("event.severity in {list}"));
@@ -289,6 +295,7 @@ fn convert_filters(old: &mut Fields) -> Vec<Value> {
     filters
 }
 
+/// Converts the dedup settings; `None` if they are absent or disabled. `details` has the CEL expression of each detail.
 fn convert_dedup(
     old: &mut Fields,
     details: &BTreeMap<String, String>,
@@ -341,8 +348,8 @@ fn whole_event_fields(details: &BTreeMap<String, String>, is_informer: bool) -> 
     always.into_iter().chain(identifying).collect()
 }
 
-/// Converts the name of a field that finds duplicates. It is one of an Observation, such as `severity`, or of
-/// `details`; any other is taken for a field of the event's body.
+/// Converts an entry of the old `dedup.fields`. A field of the Observation, such as `severity`, keeps its name. A name
+/// in `details` becomes its expression. Any other name is read from the event's body.
 fn dedup_field(
     name: &str,
     details: &BTreeMap<String, String>,

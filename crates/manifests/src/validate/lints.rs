@@ -44,8 +44,8 @@ pub(super) fn lint<'a>(
     accepted: &[Accepted<'a>],
     secrets: &[&Document],
 ) -> Vec<(&'a Document, Complaint)> {
-    // An Ingestor of a file has no age: the name decides, as it does on a server between two that
-    // were created in the same second.
+    // The oldest Ingestor owns a contested path. Files have no creation times, so the name decides, as it does on a
+    // server between two Ingestors that were created in the same second.
     let mut ageless: Vec<_> = accepted
         .iter()
         .map(|entry| entry.ingestor.clone())
@@ -139,6 +139,7 @@ fn invalid_endpoint(ingestor: &Ingestor) -> Vec<Complaint> {
     complaints
 }
 
+/// Warns if `auth` has the entry `none`, which accepts every request, together with other entries.
 fn auth_beside_none(ingestor: &Ingestor) -> Option<Complaint> {
     let auth = &ingestor.spec.source.webhook.as_ref()?.auth;
     let none = auth.iter().position(|entry| entry.none.is_some())?;
@@ -146,6 +147,7 @@ fn auth_beside_none(ingestor: &Ingestor) -> Option<Complaint> {
     (auth.len() > 1).then(|| warning(format!("spec.source.webhook.auth[{none}]"), why))
 }
 
+/// Warns if `auth` accepts the tokens of a public issuer, such as GitLab, without a claim that identifies the sender.
 fn token_without_claims(ingestor: &Ingestor) -> Option<Complaint> {
     let issuer = paths::accepts_strangers_of(ingestor)?;
     let why = format!(
@@ -167,8 +169,8 @@ fn constant_filter(filter: &Filter, ingestor: &Ingestor) -> Option<(Level, &'sta
         }
         inputs.set(Variable::Event, constant_fields(ingestor));
     }
-    // An unknown value is an error, which `&&` and `||` absorb only where it can't change the
-    // answer.
+    // Only the constant fields are set. Reading anything else is an error, which `&&` and `||` ignore only if the
+    // other operand decides. So an evaluation that succeeds has the same result for every event.
     match program.evaluate(&inputs, &mut Budget::default()).ok()? {
         Value::Bool(false) => Some((
             Level::Error,
@@ -182,8 +184,9 @@ fn constant_filter(filter: &Filter, ingestor: &Ingestor) -> Option<(Level, &'sta
     }
 }
 
-/// Returns whether a filter uses `event` only to read single fields, such as `event.severity`. Others can't be
-/// evaluated with the constant fields alone: they could tell that fields are missing.
+/// Returns whether a filter uses `event` only to read single fields, such as `event.severity`. A filter that uses all
+/// of `event`, or tests whether a field is present, would give a wrong result on an `event` with only the constant
+/// fields.
 fn reads_only_named_fields(expression: &str) -> bool {
     let event_use = Regex::new(
         r"\bevent\b(\.(source|category|severity|eventType|resource\.[a-zA-Z]+)\b)?(\.[a-zA-Z]+\()?",
@@ -208,7 +211,7 @@ fn constant_fields(ingestor: &Ingestor) -> Value {
     let category = category.and_then(vocabulary::category);
     let severity = normalize.severity.value.as_deref();
     let severity = severity.and_then(vocabulary::severity);
-    // Only a type that is canonical already: how the engine rewrites any other is not repeated here.
+    // The engine rewrites a type with other characters, so such a type is treated as unknown here.
     let is_canonical = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_');
     let event_type = normalize.event_type.value.as_deref();
     let event_type = event_type.filter(|text| text.bytes().all(is_canonical));
@@ -262,7 +265,7 @@ fn uses_item(ingestor: &Ingestor) -> bool {
 
 /// Returns the fault of an Ingestor whose path belongs to the Ingestor `owner`.
 fn path_conflict(ingestor: &Ingestor, owner: &str) -> Option<Complaint> {
-    // Two documents of one object: the later replaces the earlier, which is said elsewhere.
+    // The same name means two documents of one Ingestor, which `duplicate_documents` reports.
     if ingestor.metadata.name.as_deref() == Some(owner) {
         return None;
     }
@@ -323,7 +326,8 @@ fn secret_faults(ingestor: &Ingestor, secrets: &SecretValues) -> Vec<Complaint> 
     entries.enumerate().filter_map(fault).collect()
 }
 
-/// Returns the fault in the Secret of an entry of `auth`: a key that it lacks, or values that the entry won't take.
+/// Checks the Secret that an entry of `auth` references. It must not be empty, and must have the keys that `reference`
+/// names. If `reference` names none, values that may be public, such as ids, are left out, which is reported.
 fn secret_fault(
     auth: &Auth,
     field: &str,

@@ -53,6 +53,7 @@ enum Scope {
 pub(super) const DEFAULT_NAMESPACE: &str = "default";
 
 impl Server {
+    /// Creates a store in memory, and installs this project's CRDs in it.
     pub(super) fn new() -> Self {
         let mut server = Self {
             store: Store::new(Limits::default()),
@@ -116,7 +117,7 @@ impl Server {
         {
             return Verdict::Refused(complaints);
         }
-        // A server stops at unknown fields. Other mistakes are to be found at once, too.
+        // Strict validation stops at unknown fields. A second attempt ignores them, to find the other mistakes too.
         match self.create(target, object.clone(), write(Fields::Ignore)) {
             Ok(object) => Verdict::Accepted(object, complaints),
             Err(others) => Verdict::Refused([complaints, others].concat()),
@@ -155,12 +156,14 @@ impl Server {
         {
             Ok(Body::Object(bytes)) => Ok(serde_json::from_slice(&bytes).unwrap_or_default()),
             Ok(Body::List(_) | Body::Status(_)) => Ok(Value::Null),
-            // Only namespaces are kept here. `kubectl apply` is content with one that is there.
+            // A Namespace may exist already, which is no error for `kubectl apply` either.
             Err(status) if text_at(&status, "/reason") == "AlreadyExists" => Ok(Value::Null),
             Err(status) => Err(complaints(&status)),
         }
     }
 
+    /// Returns the time and the random seed for the next request to the store. The seed is a counter, so runs are
+    /// equal.
     fn next_request(&mut self) -> At {
         self.request_count += 1;
         At {

@@ -35,11 +35,13 @@ enum Sample {
 }
 
 impl Sample {
+    /// Reads a file as Kubernetes objects if all its documents have an `apiVersion`, and otherwise as a captured
+    /// request.
     fn read(file: &Input) -> Result<Self, String> {
         let is_object = |document: &Document| document.object.get("apiVersion").is_some();
         let objects = match documents::read(file) {
             Ok(objects) if objects.iter().all(is_object) => objects,
-            // Of a large YAML file, the reader takes only a part.
+            // The YAML parser has size limits, which a long list of objects may exceed.
             Err(error) if file.text.starts_with("apiVersion:") => {
                 let hint = "For many objects, use `kubectl get --output json`";
                 return Err(format!("{}\n{hint}", error.message));
@@ -64,8 +66,8 @@ impl Sample {
     }
 }
 
-/// Tries valid documents on the request or the objects in `file`, and fails if it has neither. Two runs give the same
-/// text, so that it can be compared.
+/// Returns what the valid `documents` would do with the request or the objects in `file`. Fails if `file` has neither.
+/// The text is deterministic, so that users can compare runs.
 pub(super) fn run(documents: &[Document], file: &Input) -> Result<String, String> {
     let sample = Sample::read(file)?;
     let texts = documents.iter().filter_map(|document| {
@@ -88,7 +90,8 @@ pub(super) fn run(documents: &[Document], file: &Input) -> Result<String, String
 
 // === Ingestors ===
 
-/// Returns the Observations that an Ingestor makes, and why it makes none. `None`: it gets no event.
+/// Returns the Observations that an Ingestor makes of the sample as YAML, with comments on errors and dropped events.
+/// `None`: the sample isn't meant for this Ingestor.
 fn try_ingestor(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
     let events = match sample {
         Sample::Request(captured) => vec![request_event(ingestor, captured)?],
@@ -166,7 +169,10 @@ fn request_event(ingestor: &Ingestor, captured: &CapturedRequest) -> Option<Resu
             query: query.into(),
             ..trial_event(headers, body)
         }),
-        Err(problem) => Err(problem.explained().1.to_owned()),
+        Err(problem) => {
+            let (_reason, detail) = problem.explained();
+            Err(detail.to_owned())
+        }
     })
 }
 
@@ -175,7 +181,7 @@ fn informer_events(ingestor: &Ingestor, objects: &[Value]) -> Option<Vec<Result<
     let informer = ingestor.spec.source.informer.as_ref()?;
     let is_followed = |object: &&Value| {
         let group = text_at(object, "/apiVersion").split_once('/');
-        // Only a server knows the plural of a kind.
+        // Without API discovery, the plural of the kind has to be guessed.
         let kind = kind(object).to_lowercase();
         let stem = kind.trim_end_matches('y');
         let ending = informer.resource.strip_prefix(&kind);
@@ -209,6 +215,7 @@ fn trial_event(headers: Headers, body: Vec<u8>) -> Event {
 
 // === Destinations and rules ===
 
+/// Lists the Observations that a Destination would send, each with a note on any error.
 fn try_destination(
     document: &Document,
     destination: &Destination,
@@ -225,6 +232,7 @@ fn try_destination(
     Some(list_matches(document, "sends", namespace, items, choose))
 }
 
+/// Lists the Observations that a remediation rule would act on, each with its target.
 fn try_rule(document: &Document, rule: &RemediationRule, items: &[Item]) -> Option<String> {
     let compiled = Rule::new(&rule.spec).ok()?;
     let ingestor = Identity {
@@ -233,11 +241,11 @@ fn try_rule(document: &Document, rule: &RemediationRule, items: &[Item]) -> Opti
         namespace_uid: String::new(),
         name: rule.spec.matches.ingestor.clone(),
     };
-    // The annotation with the Ingestor's UID says nothing about a file.
+    // An Ingestor in a file has no UID, so its Observations are recognised by the prefix of their names.
     let example_name = names::event(&ingestor, "", 0);
     let namespace = rule.metadata.namespace.as_ref();
     let kind = &*rule.spec.target.kind;
-    // Only a server knows which other kinds have no namespace.
+    // Without API discovery, cluster-scoped kinds have to be guessed.
     let is_cluster_wide = rule.spec.action.run.is_some()
         || ["Node", "Namespace", "PersistentVolume"].contains(&kind)
         || kind.starts_with("Cluster");
@@ -253,8 +261,8 @@ fn try_rule(document: &Document, rule: &RemediationRule, items: &[Item]) -> Opti
     Some(list_matches(document, "takes", namespace, items, choose))
 }
 
-/// Returns how many Observations of `namespace` (`None`: of all) a Destination or a rule chooses, and a line for each
-/// with what `choose` says of it.
+/// Lists the Observations of `namespace` (`None`: of all) for which `choose` returns a note, under a heading such as
+/// `Destination demo/chat sends 2 of 5`, in which `sends` is the `verb`.
 fn list_matches(
     document: &Document,
     verb: &str,

@@ -97,7 +97,8 @@ fn byte_variants(body: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
-/// Writes a JSON body with all usual white space and escapes until it is what was signed. Returns how, and that text.
+/// Reformats a JSON body in each common style of white space and escapes, until `is_signed` accepts one. Returns a
+/// description of that style, and the reformatted body.
 fn find_json_variant(body: &[u8], is_signed: impl Fn(&[u8]) -> bool) -> Option<(String, Vec<u8>)> {
     let text = std::str::from_utf8(body).ok()?.trim();
     serde_json::from_str::<serde::de::IgnoredAny>(text).ok()?;
@@ -171,7 +172,7 @@ fn reformat_json(text: &str, space: Space, escapes: Escapes) -> Option<String> {
     Some(out)
 }
 
-/// Returns the end of the quoted text at the beginning of `text`, behind its closing quote.
+/// Returns the length in bytes of the JSON string at the start of `text`, including both quotes.
 fn end_of_string(text: &str) -> Option<usize> {
     let mut is_escaped = false;
     let end = text.bytes().skip(1).position(|byte| {
@@ -182,6 +183,7 @@ fn end_of_string(text: &str) -> Option<usize> {
     end.map(|end| end + 2)
 }
 
+/// Appends the JSON string `quoted` to `out`, escaped in the style `escapes`. `None`: it isn't a valid string.
 fn reescape_string(quoted: &str, escapes: Escapes, out: &mut String) -> Option<()> {
     if escapes == Escapes::Same {
         out.push_str(quoted);

@@ -39,12 +39,12 @@ impl CapturedRequest {
         }
         let lines: Vec<_> = text.split(|byte| *byte == b'\n').collect();
         let sent = |line: &&[u8]| line.strip_prefix(b"> ").is_some_and(is_request_line);
-        // The last one, where curl was sent elsewhere first.
+        // `curl -v` prefixes the lines that it sends with `>`. After redirects, the last request counts.
         if let Some(first) = lines.iter().rposition(sent) {
             let sent = lines.iter().skip(first);
             let sent = sent.map_while(|line| line.strip_prefix(b">").map(<[u8]>::trim_ascii));
             let mut captured = Self::from_head(sent.take_while(|line| !line.is_empty()))?;
-            // The answer says when that was.
+            // The response's `Date` header gives the time of the request.
             let date = |line: &&[u8]| {
                 let (name, value) = line.split_at_checked(7)?;
                 name.eq_ignore_ascii_case(b"< date:")
@@ -63,7 +63,7 @@ impl CapturedRequest {
         let mut rest = text;
         for line in text.split_inclusive(|byte| *byte == b'\n') {
             rest = rest.get(line.len()..).unwrap_or_default();
-            // GitHub's page has these words before headers and body.
+            // Text that is copied from GitHub's page of a delivery has the headings `Headers` and `Payload`.
             match line.trim_ascii() {
                 b"" | b"Payload" => break,
                 b"Headers" => {}
@@ -84,6 +84,7 @@ impl CapturedRequest {
         Ok(captured)
     }
 
+    /// Parses an optional request line, and the header lines after it.
     fn from_head<'a>(lines: impl Iterator<Item = &'a [u8]>) -> Result<Self, Unreadable> {
         let mut captured = Self::default();
         for (number, line) in lines.enumerate() {
@@ -113,7 +114,7 @@ impl CapturedRequest {
         Ok(captured)
     }
 
-    /// Adds a header. Some tools list the URL and the method among the headers: these are stored as what they are.
+    /// Adds a header. Some tools list the URL and the method among the headers: these set `url` and `method` instead.
     fn add_header(&mut self, name: &str, value: &[u8]) -> Result<(), Unreadable> {
         let text = || String::from_utf8_lossy(value).into_owned();
         match name {

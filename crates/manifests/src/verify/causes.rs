@@ -70,7 +70,7 @@ impl Diagnosis<'_> {
         verify_any_body(self.verifiers, &Request { body, ..*request }, &[]).is_ok()
     }
 
-    /// Returns the request as if it were verified at the time at which its signature was fresh.
+    /// Returns the request with `now` set to the time of its signature, if a verifier refuses it because of its age.
     fn at_signing_time<'a>(&self, request: &Request<'a>) -> Request<'a> {
         let refusal = verify_any_body(self.verifiers, request, &[]).err();
         let age = refusal.and_then(|refusal| refusal.age);
@@ -94,7 +94,9 @@ impl Diagnosis<'_> {
             .or_else(|| self.other_signed_url(&fresh))
     }
 
+    /// Returns how the body was changed in transit, if undoing a common change makes the signature valid.
     fn changed_body(&self, request: &Request<'_>) -> Option<Cause> {
+        // `blind` lists the bad requests that a scheme can't detect.
         let signs_body = |verifier: &Verifier| !verifier.about().blind.contains(&Bad::Tampered);
         if !self.verifiers.iter().any(signs_body) {
             return None;
@@ -123,7 +125,8 @@ impl Diagnosis<'_> {
         mistake.map(|(description, _)| Cause::Secret(description))
     }
 
-    /// Returns the URL with which the signature fits, of those that the request suggests.
+    /// Tries the base URL of the capture, and the `Host` header with `https` and `http`, as the URL that the sender
+    /// signed.
     fn other_signed_url(&self, request: &Request<'_>) -> Option<Cause> {
         let host = request.headers.get(http::header::HOST);
         let host = host.and_then(|host| host.to_str().ok());

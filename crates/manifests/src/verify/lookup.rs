@@ -101,7 +101,7 @@ impl ObjectSource {
                 listed.map_err(Failure::usage)?
             }
         };
-        // A file often has one, and a request bin another path than the endpoint.
+        // A file's only Ingestor is used whatever the path is: a request bin captures requests at a path of its own.
         if let ([only], Self::File(_)) = (ingestors.as_slice(), self) {
             return Ok(Some(only.clone()));
         }
@@ -109,7 +109,7 @@ impl ObjectSource {
             let ambiguous = Error::Ambiguous("the file has several Ingestors, or none");
             return Err(Failure::usage(ambiguous));
         };
-        // The oldest has the path.
+        // If several Ingestors have the same path, the oldest one owns it.
         let owners = paths::owners(&ingestors);
         let wants_path = |ingestor: &&Ingestor| paths::path_of(ingestor) == Some(path);
         let owns_path = |ingestor: &&Ingestor| owners.conflict(ingestor).is_none();
@@ -165,7 +165,7 @@ impl ObjectSource {
         let object_name = format!("{kind} {namespace}/{name}");
         match self.get_object(kind, &namespace, name).await? {
             Some(object) => Ok(AuthKeys::Object(secret_data(&object))),
-            // Nobody puts the secrets into a file beside it.
+            // Manifests rarely contain their Secrets, so the user is asked for the value.
             None if matches!(self, Self::File(_)) => {
                 Err(Failure::usage(Error::Unreadable(object_name, None)))
             }
@@ -199,8 +199,10 @@ pub(super) async fn learn_public_keys(
             Vec::new()
         };
         texts.push(&fetched);
-        // A text without a new key changes nothing.
-        texts.retain(|text| verifier.learn(&url, text));
+        for text in texts {
+            // A text without a new key, such as an empty one, changes nothing.
+            let _has_new_key = verifier.learn(&url, text);
+        }
     }
     Ok(())
 }

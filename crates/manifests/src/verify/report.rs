@@ -61,6 +61,8 @@ impl Report {
 }
 
 impl Check {
+    /// Creates the result of the check named `check`. `verdict` has the text of a success, or the kind of problem, the
+    /// reason's label and the text of a refusal.
     fn new(check: &'static str, verdict: Result<String, (Kind, &'static str, String)>) -> Self {
         let ok = verdict.is_ok();
         let (refusal, text) = match verdict {
@@ -98,7 +100,7 @@ impl Check {
         Self::new("keys", Err((kind, kind.label(), why)))
     }
 
-    /// Adds advice on what would make the signature fit. `is_dated`: the time of the request is known.
+    /// Adds advice on what would make the signature fit. `has_time`: the time of the request is known.
     pub(super) fn add_advice(&mut self, cause: Option<Cause>, is_dated: bool) {
         let advice = match cause {
             None => return,

@@ -34,7 +34,7 @@ async fn judge_services(fleet: &FleetClient) -> Result<Vec<Finding>, Failure> {
     let slices = "/apis/discovery.k8s.io/v1/endpointslices";
     let slices = list_chart_objects(fleet, slices, "gateway").await?;
     let judge = |service: &str| {
-        // There is a slice for each family of addresses, and one for each hundred.
+        // A Service has an EndpointSlice for each address family, and another one for each 100 Pods.
         let gateways: usize = slices.iter().map(|slice| ready_pods(slice, service)).sum();
         let plural = if gateways == 1 { "" } else { "s" };
         finding(
@@ -69,11 +69,12 @@ fn ready_pods(slice: &Value, service: &str) -> usize {
 
 /// Checks whether the webhook endpoints of all Ingestors accept events.
 pub(super) async fn check_endpoints(client: &Client) -> Result<Vec<Finding>, Failure> {
-    // An Ingestor that can't be read is of another release.
+    // An Ingestor that can't be parsed is from another release, and is skipped.
     let parse = |object: &Value| Endpoint::of(&serde_json::from_value(object.clone()).ok()?);
     Ok(judge_endpoints(list_ingestors(client, parse).await?))
 }
 
+/// Returns failed findings for the closed endpoints that need attention, or else one passed finding with a summary.
 fn judge_endpoints(endpoints: Vec<Endpoint>) -> Vec<Finding> {
     let is_open = |endpoint: &&Endpoint| endpoint.state == State::Open;
     let open = endpoints.iter().filter(is_open).count();

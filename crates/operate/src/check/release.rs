@@ -20,7 +20,7 @@ pub(super) async fn list_chart_objects(
     list(&fleet.client, plural, &path, |object| Some(object.clone())).await
 }
 
-/// Checks whether each Pod of cores and gateways runs, and by the current template.
+/// Checks whether the rollouts of the cores' Deployment and the gateways' `StatefulSet` are complete.
 pub(super) async fn check_rollouts(fleet: &FleetClient) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (kind, component) in [("deployment", "core"), ("statefulset", "gateway")] {
@@ -46,7 +46,7 @@ fn judge_workload(kind: &str, object: &Value) -> Finding {
     }
     let is_observed = status("observedGeneration") >= count("/metadata/generation").unwrap_or(0);
     let is_updated = match kind {
-        // A Deployment counts the Pods of its template, and all that are still there.
+        // `replicas` includes Pods of the old template, so it must equal `desired` too.
         "deployment" => status("updatedReplicas") == desired && status("replicas") == desired,
         _ => text("/status/currentRevision") == text("/status/updateRevision"),
     };

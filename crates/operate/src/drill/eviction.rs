@@ -82,6 +82,7 @@ fn describe(target: &Target) -> String {
 }
 
 impl Eviction<'_> {
+    /// Creates the drill's Ingestor and measures the eviction. A heartbeat on the Ingestor keeps other drills out.
     async fn run(&self, streams: &mut Streams<'_>) -> Result<Report, Failure> {
         self.create_ingestor_on_target(streams).await?;
         tokio::select! {
@@ -90,7 +91,8 @@ impl Eviction<'_> {
         }
     }
 
-    /// Creates the drill's Ingestor anew until the target owns it: otherwise the eviction wouldn't affect its events.
+    /// Recreates the drill's Ingestor until its UID hashes to a bucket of the target: otherwise the eviction wouldn't
+    /// affect its events. For a gateway, which has no buckets, the first Ingestor will do.
     async fn create_ingestor_on_target(&self, streams: &mut Streams<'_>) -> Result<(), Failure> {
         for _ in 0..MAX_ATTEMPTS {
             let uid = self.fixture.create_ingestor(streams).await?;
@@ -156,7 +158,7 @@ impl Eviction<'_> {
             let problems = match self.pods.recovery_problems(&self.target, streams).await {
                 Ok(problems) if problems.is_empty() => return Ok(checked_at),
                 Ok(problems) => problems.join("; "),
-                // The API server may be away for a moment.
+                // The API server may be briefly unavailable, so the check is repeated.
                 Err(failure) => failure.in_one_line(),
             };
             if traffic.now().saturating_sub(evicted_at) >= self.drill.args.timeout {

@@ -140,8 +140,8 @@ impl Fixture {
         url.map_err(|_elapsed| Error::NotServed { namespace, why })?
     }
 
-    /// Shows other drills that this one runs. Returns only when somebody has removed the Ingestor: after any other
-    /// failure, the next beat may succeed.
+    /// Keeps raising a counter in an annotation of the Ingestor, which shows other drills that this one is alive.
+    /// Returns only when the Ingestor was deleted; other errors are ignored.
     pub(super) async fn heartbeat(&self) {
         let uri = format!("{}/{NAME}", self.ingestors_path());
         for number in 1_u64.. {
@@ -175,6 +175,8 @@ impl Fixture {
         }
     }
 
+    /// Deletes the drill's Secret, Observations and Ingestor. The deletion of Observations is repeated while more
+    /// arrive.
     async fn remove_all(&self) -> Result<(), Failure> {
         // The Ingestor goes last: as long as it is there, the next drill knows that something is left.
         self.remove_secret().await?;

@@ -98,7 +98,7 @@ pub(super) fn judge(ledger: &Ledger, timeline: &Timeline, limits: &Limits) -> Ve
     verdict
 }
 
-/// Measures what senders noticed of the events that were sent from `from` to before `to`.
+/// Computes the counts and latencies of the events that were sent in `from..to`, measured from the drill's start.
 fn figures(events: &[Event], from: Duration, to: Duration) -> Figures {
     let mut figures = Figures::default();
     let (mut answer_times, mut observation_times) = (Samples::default(), Samples::default());
@@ -124,7 +124,8 @@ fn figures(events: &[Event], from: Duration, to: Duration) -> Figures {
     figures
 }
 
-/// Returns the longest time without an accepted event. It may begin before `from`, and counts only up to `to`.
+/// Returns the longest time without an accepted event, of the gaps that end in `from..=to`. A gap may begin before
+/// `from`, and the last one is cut off at `to`.
 fn longest_gap(events: &[Event], from: Duration, to: Duration) -> Option<Duration> {
     let mut accept_times: Vec<Duration> = events.iter().filter_map(Event::accepted_at).collect();
     accept_times.sort_unstable();
@@ -147,12 +148,12 @@ fn check_none_lost(events: &[Event], warmed_up_at: Duration) -> Finding {
     if count == 0 {
         return Finding::failed("no event was accepted, so it isn't known whether any is lost");
     }
-    let total = match accepted
-        .filter(|event| event.sent_at < warmed_up_at)
-        .count()
-    {
-        0 => format!("{count} accepted events"),
-        early => format!("{count} accepted events ({early} from the warm-up)"),
+    let warm_up_events = accepted.filter(|event| event.sent_at < warmed_up_at);
+    let warm_up_count = warm_up_events.count();
+    let total = if warm_up_count == 0 {
+        format!("{count} accepted events")
+    } else {
+        format!("{count} accepted events ({warm_up_count} from the warm-up)")
     };
     let (lost, list) = count_and_list(events, Event::lacks_observation);
     finding(
@@ -197,7 +198,7 @@ fn check_longest_wait(verdict: &Verdict, limit: Option<Duration>) -> Finding {
     check_limit("the longest way to an Observation took", longest, limit)
 }
 
-/// Compares a time in milliseconds with its limit. `what` begins the sentence about it.
+/// Compares a time in milliseconds with its limit. `subject` begins the sentence about it.
 fn check_limit(what: &str, measured: Option<f64>, limit: Option<Duration>) -> Finding {
     let Some(measured) = measured else {
         return Finding::failed(format!("{what} nothing that could be measured"));

@@ -60,8 +60,10 @@ pub(super) enum Error {
         "no gateway is Ready in {0}: they are found by the labels app.kubernetes.io/name=zen-fabric and app.kubernetes.io/component=gateway"
     )]
     NoGateway(String),
-    #[error("there is no Pod {0}/{1}, which the fleet names: only a fleet in Pods can be drilled")]
-    NoPod(String, String),
+    #[error(
+        "there is no Pod {namespace}/{pod}, which the fleet names: only a fleet in Pods can be drilled"
+    )]
+    NoPod { namespace: String, pod: String },
     #[error(
         "a disruption budget doesn't allow the eviction of {0}: `kubectl get poddisruptionbudgets` shows it"
     )]
@@ -100,7 +102,10 @@ impl Pods<'_> {
         let fleet = self.fleet.read(streams).await?;
         let leader = self.fleet.leader().await?.map(|(holder, _)| holder.pod);
         let name = choose_core(&fleet, kind, leader.as_ref()).ok_or(Error::OnlyLeader)?;
-        let no_pod = || Error::NoPod(self.fleet.namespace().to_owned(), name.0.to_string());
+        let no_pod = || Error::NoPod {
+            namespace: self.fleet.namespace().to_owned(),
+            pod: name.0.to_string(),
+        };
         let pod = self.get_pod(&name.0).await?.ok_or_else(no_pod)?;
         let grants = fleet.map.grants.iter();
         let owned = grants.filter(|(_, grant)| grant.owner.pod == name);
@@ -113,6 +118,7 @@ impl Pods<'_> {
         })
     }
 
+    /// Chooses the Ready gateway whose name sorts last.
     async fn choose_gateway(&self) -> Result<Target, Error> {
         let mut ready = self.ready_gateways().await?;
         let no_gateway = || Error::NoGateway(self.fleet.namespace().to_owned());
@@ -126,7 +132,7 @@ impl Pods<'_> {
         })
     }
 
-    /// Returns the name and UID of each gateway that is Ready and not ending.
+    /// Returns the name and UID of each gateway that is Ready and not terminating.
     async fn ready_gateways(&self) -> Result<BTreeSet<(String, String)>, Failure> {
         let ready = |pod: &Value| is_ready(pod).then(|| (name(pod), uid(pod)));
         let object = format!("pods {}/{GATEWAY_SELECTOR}", self.fleet.namespace());
@@ -166,16 +172,18 @@ impl Pods<'_> {
 
     /// Checks whether the Pod may be evicted, without evicting it.
     pub(super) async fn check_evictable(&self, target: &Target) -> Result<(), Error> {
-        self.request_eviction(target, true)
+        let dry_run = true;
+        self.request_eviction(target, dry_run)
             .await
             .map_err(|failure| eviction_error(target, failure))
     }
 
     /// Evicts the Pod. While a `PodDisruptionBudget` forbids it, the request is repeated.
     pub(super) async fn evict(&self, target: &Target) -> Result<(), Error> {
+        let dry_run = false;
         let retrying = async {
             loop {
-                match self.request_eviction(target, false).await {
+                match self.request_eviction(target, dry_run).await {
                     Err(failure) if failure.cause.code() == Some(429) => {}
                     outcome => return outcome,
                 }
@@ -185,7 +193,7 @@ impl Pods<'_> {
         let outcome = match tokio::time::timeout(EVICTION_TIMEOUT, retrying).await {
             Ok(outcome) => outcome,
             // One more attempt: its error says more than a timeout.
-            Err(_elapsed) => self.request_eviction(target, false).await,
+            Err(_elapsed) => self.request_eviction(target, dry_run).await,
         };
         outcome.map_err(|failure| eviction_error(target, failure))
     }
@@ -251,7 +259,7 @@ fn uid(pod: &Value) -> String {
     text_at(pod, "/metadata/uid").to_owned()
 }
 
-/// Returns whether a Pod is Ready and not ending.
+/// Returns whether a Pod is Ready and not terminating.
 fn is_ready(pod: &Value) -> bool {
     let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
     let says_ready =

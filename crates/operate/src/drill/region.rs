@@ -74,7 +74,6 @@ struct Drain<'a> {
 /// Runs a drill that drains the region of this fleet, or with `--dry-run` only says what it would do.
 pub(super) async fn run(
     drill: &Drill<'_>,
-
     streams: &mut Streams<'_>,
 ) -> Result<Option<Report>, Failure> {
     let args = drill.args;
@@ -119,7 +118,7 @@ pub(super) async fn run(
 impl Drain<'_> {
     /// Drains the region. Returns false if it was drained before, by somebody else.
     async fn begin(&self) -> Result<bool, ApiFailure> {
-        // Set before the call: after a signal or a broken connection nobody knows whether the drain was made.
+        // The flag is set first: after a signal or a broken connection, the marker may exist although no answer came.
         self.must_undrain.set(true);
         let created = self.marker.create().await;
         let is_surely_not_ours = match &created {
@@ -143,6 +142,7 @@ impl Drain<'_> {
 }
 
 impl Region<'_> {
+    /// Creates the drill's Ingestor in both regions and measures the drain. Heartbeats on both keep other drills out.
     async fn run(&self, streams: &mut Streams<'_>) -> Result<Report, Failure> {
         let [home, other] = &self.fixtures;
         home.create_ingestor(streams).await?;

@@ -89,13 +89,14 @@ impl Shared {
             .saturating_duration_since(self.started_at)
     }
 
-    /// Sends one event and records the outcome. Returns the status and text of the answer, or why there was none.
+    /// Sends one event and records the outcome. Returns the status and body of the response. `Err(None)`: the request
+    /// timed out, or couldn't be built.
     async fn send(&self) -> Result<(StatusCode, String), Option<NoAnswer>> {
         let number = self.ledger.lock().record_request(self.now());
         let id = format!("{}-{number}", self.run_id);
         let seconds = SystemClock.now().0.div_euclid(1_000);
         let Ok(request) = self.template.request(&id, seconds) else {
-            // A header can't be made of what is made here.
+            // This doesn't happen: the drill's ids and signatures are valid header values.
             return Err(None);
         };
         let answer = tokio::time::timeout(ANSWER_TIMEOUT, self.http.send(request)).await;
@@ -150,13 +151,14 @@ impl Shared {
         loop {
             ticks.tick().await;
             let shared = Arc::clone(&self);
-            // At most 10 s of events are under way, since each ends by then.
+            // `ANSWER_TIMEOUT` bounds the number of these tasks.
             tasks.spawn_contained("event", async move {
                 drop(shared.send().await);
             });
         }
     }
 
+    /// Watches the drill's Observations in the cluster with the index `cluster`, and records when each is first seen.
     async fn watch(self: Arc<Self>, cluster: usize, client: Client, namespace: String) {
         let api: Api<PartialObjectMeta<Observation>> = Api::namespaced(client, &namespace);
         let config = client::watching().labels(&fixture::selector());
@@ -275,6 +277,7 @@ impl Traffic {
         Err(self.warm_up_error())
     }
 
+    /// Returns why the warm-up timed out: events were still being refused, or else no Observation appeared.
     fn warm_up_error(&self) -> Error {
         let ledger = self.shared.ledger.lock();
         let mut newest_first = ledger.events().iter().rev();

@@ -96,6 +96,7 @@ fn abbreviated(names: &[String]) -> String {
     format!("{}{}", first.join(", "), more.unwrap_or_default())
 }
 
+/// Drains the region, and polls until no events are left in it or the timeout is over. The region stays drained.
 pub(super) async fn run(
     args: &Args,
     environment: &Environment,
@@ -204,8 +205,7 @@ impl Region {
             )?;
         }
         let count = known.as_ref().map(gateways::region_count);
-        // The gateways' name for the region comes first: the cores' Leases may only have the default. Without any name
-        // a region that is listed alone is taken for this one.
+        // The gateways' name for the region is preferred, because the cores' Leases may only have the default name.
         let name = known.as_ref().and_then(gateways::own_region);
         let leases = fleet.ok().map(|fleet| fleet.leases).unwrap_or_default();
         let name = name.or_else(|| leases.into_iter().next().map(|lease| lease.region));
@@ -218,7 +218,8 @@ impl Region {
         })
     }
 
-    /// Checks once whether events are left in the region.
+    /// Checks once whether events are left in the region. If the Ingestors' statuses show none, it also looks for
+    /// reasons to distrust them: cores that don't run, or gateways that contradict them.
     async fn check_progress(
         &self,
         counts: &mut AcceptedCounts,
@@ -282,9 +283,11 @@ fn ingestor_events(
     let other_regions = object.pointer("/spec/placement").map(|placement| {
         let listed = placement.get("regions").and_then(Value::as_array);
         let Some(listed) = listed.filter(|listed| !listed.is_empty()) else {
+            // A placement without a list allows all regions.
             return region_count.saturating_sub(1);
         };
         let Some(own_region) = own_region else {
+            // This region's name is unknown, so it is assumed to be in the list.
             return listed.len() - 1;
         };
         let is_other = |region: &&Value| region.as_str() != Some(own_region);
@@ -308,6 +311,7 @@ struct AcceptedCounts {
 }
 
 impl AcceptedCounts {
+    /// Stores each Ingestor's count of accepted events, and the time at which that count last changed.
     fn record(&mut self, now: Instant, ingestors: &[IngestorEvents]) {
         for ingestor in ingestors {
             let entry = self.by_ingestor.entry(ingestor.name.clone());

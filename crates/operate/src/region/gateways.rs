@@ -93,7 +93,7 @@ pub(super) async fn known_regions(fleet: &FleetClient) -> Result<Option<KnownReg
     match ask_pods(fleet).await {
         Ok((known, _)) => Ok(Some(known)),
         Err(error @ Error::NoRegions(_)) => Err(error.into()),
-        // Outside of a cluster gateways are no Pods, and not everyone may ask them.
+        // Other errors are normal: gateways may run outside of Pods, or the user may lack `pods/proxy`.
         Err(_) => Ok(None),
     }
 }
@@ -115,8 +115,8 @@ pub(super) fn region_count(known: &KnownRegions) -> usize {
     known.values().map(Vec::len).max().unwrap_or(0)
 }
 
-/// Returns reasons to doubt that the drained region is empty: a gateway still accepts events, or more events wait than
-/// `pinned_backlog`, which no other region takes (`None`: unknown). Silent gateways are left out.
+/// Asks the gateways for signs that the drained region isn't empty: one still accepts events, or their backlog exceeds
+/// `pinned_backlog`, the events that can't go to another region (`None`: unknown). Unreachable gateways are skipped.
 pub(super) async fn reasons_to_doubt(
     fleet: &FleetClient,
     pinned_backlog: Option<u64>,
@@ -183,7 +183,7 @@ async fn ask_pods(fleet: &FleetClient) -> Result<(KnownRegions, Vec<ApiFailure>)
         listed => listed?,
     };
     let (mut known, mut failures) = (KnownRegions::new(), Vec::new());
-    // At once: each that doesn't answer takes seconds.
+    // The requests run concurrently, because each silent gateway costs a timeout of seconds.
     let answers = join_all(
         gateways
             .iter()
@@ -217,8 +217,8 @@ async fn ask_pod(client: &Client, gateway: &AdminPod) -> Result<Vec<Region>, Api
     })
 }
 
-/// Returns whether the gateway itself has answered that it has no page `/regions`: it was started without
-/// `--regions`. An API server that doesn't find the Pod says so in a `Status`.
+/// Returns whether a 404 for `/regions` comes from the gateway, which then runs without `--regions`. A 404 of the API
+/// server, for a missing Pod, has a `reason`.
 fn is_without_regions(failure: &ApiFailure) -> bool {
     matches!(&failure.cause, Cause::Refused { code: 404, reason, .. } if reason.is_empty())
 }

@@ -46,6 +46,8 @@ pub(super) fn show(
     }
 }
 
+/// Returns a row of `ring show` for each core that owns buckets or is in `projected`, the `ShardMap` as the leader will
+/// soon write it. `assigned` has a core's buckets, their load, and the most load that it may get.
 fn rows<'a>(fleet: &'a Fleet, outlook: &'a ShardMapSpec) -> Vec<Row<'a>> {
     let mut wanted = fleet.wanted();
     let layout = assign(&wanted);
@@ -211,6 +213,7 @@ const fn reason_name(why: &Why) -> &'static str {
     }
 }
 
+/// Prints which buckets move between cores, and each core's buckets and Ingestors before and after.
 pub(super) fn diff(
     fleet: &Fleet,
     diff: &Diff,
@@ -283,6 +286,7 @@ fn holder_or_nobody(holder: Option<&Holder>) -> String {
     holder.map_or_else(|| "nobody".to_owned(), ToString::to_string)
 }
 
+/// Describes how far the move of a bucket to another core has got.
 const fn stage_text(stage: Stage) -> &'static str {
     match stage {
         Stage::Ask => "its owner is asked",

@@ -138,6 +138,7 @@ impl Options {
 
     /// Returns the options as fields of an Ingestor's `auth`. Each signature scheme reads those that it knows.
     fn auth_fields(&self) -> Value {
+        // The reference is a placeholder: the secret comes from the command line.
         let secret = json!({ "name": "send" });
         let claims = self.claims.iter();
         let claims = claims.map(|(name, value)| json!({ "name": name, "values": [value] }));
@@ -213,6 +214,7 @@ fn missing_flag_message(error: &serde_json::Error) -> String {
     }
 }
 
+/// Replaces the names of `auth` fields in an error message by the flags that set them.
 fn with_flag_names(complaint: &str) -> String {
     let flags = FLAGS.iter();
     flags.fold(complaint.to_owned(), |text, (field, flag)| {

@@ -35,10 +35,11 @@ const TIME_NAMES: [&str; 6] = [
     "received_at",
 ];
 
+/// Reads a request from a tool's JSON, such as a HAR file. Tools differ, so each part is looked up by its usual names.
 pub(super) fn read(text: &[u8]) -> Result<CapturedRequest, Unreadable> {
     let root: Value = serde_json::from_slice(text)
         .map_err(|error| Unreadable(format!("begins like JSON and is none: {error}")))?;
-    // A list of deliveries, of which the first is meant.
+    // If the JSON is a list of deliveries, the first one is used.
     let (root, list_prefix) = match root.as_array().and_then(|items| items.first()) {
         Some(first) => (first.clone(), "/0"),
         None => (root, ""),
