@@ -134,8 +134,8 @@ pub fn counted<'a>(ingestors: impl IntoIterator<Item = &'a IngestorUid>) -> BTre
     loads
 }
 
-/// Splits the fleet's buckets into two groups that are assigned to pods separately: buckets with load, and buckets
-/// without.
+/// Splits the buckets (shards) into two groups that are assigned to pods separately: those with load, and idle ones,
+/// which cost 1 each. The slack of a group is how far a pod may always exceed its fair share.
 fn deals<'a>(slots: &'a Slots<'a>, wanted: &Wanted) -> [Deal<'a>; 2] {
     let (mut loaded, mut empty) = (Vec::new(), Vec::new());
     for bucket in (0..wanted.buckets).map(Bucket) {

@@ -104,8 +104,7 @@ impl Buckets {
         self.zip(other, |a, b| a & !b)
     }
 
-    /// Returns the ranges of consecutive buckets in the set, in rising order: the first and the last bucket of
-    /// each.
+    /// Returns the first and the last bucket of each range of consecutive buckets in the set, in rising order.
     fn runs(&self) -> impl Iterator<Item = (Bucket, Bucket)> + use<'_> {
         let mut next = 0;
         std::iter::from_fn(move || {
@@ -115,8 +114,8 @@ impl Buckets {
         })
     }
 
-    /// Returns the first bucket of the set whose number is at least `least`. `read` can change the set's bits
-    /// before they are searched: if it inverts them, the result is the first bucket that isn't in the set.
+    /// Returns the first bucket of the set whose number is at least `start`. `map_word` is applied to each word before
+    /// the search: if it inverts the bits, the result is the first bucket that isn't in the set.
     fn from(&self, least: u16, read: impl Fn(u64) -> u64) -> Option<u16> {
         let mut at = least;
         while at < BUCKETS {
@@ -186,8 +185,7 @@ impl fmt::Debug for Buckets {
 impl FromStr for Buckets {
     type Err = NotBuckets;
 
-    /// Parses a set of buckets from the text that [`fmt::Display`] writes, such as `0-3,9`, and refuses any other
-    /// text.
+    /// Parses a set of buckets such as `0-3,9`. Accepts only the canonical text that [`fmt::Display`] writes.
     fn from_str(text: &str) -> Result<Self, NotBuckets> {
         if text.is_empty() {
             return Err(NotBuckets::Empty);
@@ -196,8 +194,7 @@ impl FromStr for Buckets {
             return Err(NotBuckets::TooLong(text.len()));
         }
         let mut set = Self::EMPTY;
-        // The lowest bucket with which the next range may begin: there is a gap behind the last
-        // one.
+        // The next range must leave a gap of at least one bucket after the previous one.
         let mut lowest = 0;
         for part in text.split(',') {
             let (first, last) = range(part)?;
@@ -213,8 +210,7 @@ impl FromStr for Buckets {
     }
 }
 
-/// Parses one range of buckets, such as `17-20`, or `9` for a single bucket. Refuses `9-9`, which has a shorter
-/// text.
+/// Parses one range of buckets, such as `17-20`, or `9` for a single bucket. Refuses `9-9`, which isn't canonical.
 fn range(part: &str) -> Result<(u16, u16), NotBuckets> {
     let Some((first, last)) = part.split_once('-') else {
         let only = number(part, part)?;
@@ -228,6 +224,7 @@ fn range(part: &str) -> Result<(u16, u16), NotBuckets> {
     }
 }
 
+/// Parses a bucket's number, without a sign or leading zeros. `part` is the enclosing range, for the error.
 fn number(text: &str, part: &str) -> Result<u16, NotBuckets> {
     let plain = text == "0" || (!text.starts_with('0') && !text.is_empty());
     if !plain || !text.bytes().all(|byte| byte.is_ascii_digit()) {

@@ -14,12 +14,13 @@ impl Chance {
         Self(seed)
     }
 
+    /// Returns the next random number (SplitMix64).
     pub(super) const fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         mix_bits(self.0)
     }
 
-    /// Returns a random time between half of `whole` and `whole`.
+    /// Returns a random time between half of `max` and `max`.
     pub(super) fn jitter(&mut self, whole: Duration) -> Duration {
         let half = whole / 2;
         let micros = u64::try_from(half.as_micros()).unwrap_or(u64::MAX);
@@ -27,8 +28,7 @@ impl Chance {
     }
 }
 
-/// Mixes the bits of a number with the finalizer of SplitMix64: each bit of the input flips about half of the
-/// output's.
+/// Mixes the bits of a number with the finalizer of SplitMix64: each input bit flips about half of the output bits.
 pub(super) const fn mix_bits(seed: u64) -> u64 {
     let z = (seed ^ (seed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -61,8 +61,7 @@ impl Backoff {
         self.pause = (self.pause * 2).min(self.most);
     }
 
-    /// Records that an attempt succeeded, so that the pause after the next failure is the first, shortest one
-    /// again.
+    /// Resets the pause to its initial length after a success.
     pub(super) const fn reset(&mut self) {
         self.pause = self.first;
         self.until = Moment(0);

@@ -38,7 +38,8 @@ impl Contact {
         }
     }
 
-    /// Records that the API server has confirmed a renewal of this replica's Lease, which was sent at `sent`.
+    /// Records that the API server has confirmed a renewal of this replica's Lease, which was sent at `sent`. A gap
+    /// before it, or a slow answer, restarts the period of unbroken contact.
     pub(super) fn confirmed(&mut self, sent: Moment, now: Moment) {
         if self.since(now).is_none() || now.since(sent) > self.late {
             self.since = now;
@@ -55,9 +56,8 @@ impl Contact {
         (now.since(last) <= self.gap).then_some(self.since)
     }
 
-    /// Returns when a wait of the length `wait` that began at `from` is over. Only time in unbroken contact with
-    /// the API server counts: if the contact was lost, the wait began anew when it came back. `None`: there is no
-    /// contact now.
+    /// Returns when a wait that began at `from` is over. The wait restarts whenever contact with the API server comes
+    /// back after a gap. `None`: there is no contact now.
     pub(super) fn due(&self, now: Moment, from: Moment, wait: Duration) -> Option<Moment> {
         self.since(now).map(|since| since.max(from).after(wait))
     }

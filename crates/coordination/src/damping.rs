@@ -11,13 +11,10 @@ use super::port::Moment;
 pub(super) struct Damping {
     first: Duration,
     most: Duration,
-    /// Number of times that the shortest penalty, `first`, is doubled for the next one. Each time that this replica
-    /// is replaced as leader although its process still runs, the number rises by 1.
+    /// Number of times that the shortest penalty, `base`, is doubled for the next one. Each deposal adds 1.
     level: u32,
     until: Moment,
-    /// End of the last penalty, the time in which this replica may take the leader Lease only once the Lease has
-    /// expired. After that, the next penalty becomes half as long each time that `first`, the length of the
-    /// shortest one, has passed.
+    /// End of the last penalty. From then on, the next penalty halves each time that `base` has passed.
     quiet: Moment,
 }
 
@@ -32,8 +29,8 @@ impl Damping {
         }
     }
 
-    /// Begins a penalty for this replica, because another one has replaced it as leader although its process still
-    /// runs. Until the penalty ends, this replica may take the leader Lease only once the Lease has expired.
+    /// Starts a penalty for this replica, which was deposed as leader while it still ran. Until the penalty ends, the
+    /// replica may take the leader Lease only once it has expired. Each deposal doubles the next penalty.
     pub(super) fn deposed(&mut self, now: Moment) {
         self.decay(now);
         let pause = self
@@ -45,13 +42,13 @@ impl Damping {
         self.level = (self.level + 1).min(20);
     }
 
-    /// Returns when this replica's penalty ends. Until then, it may take the leader Lease only once the Lease has
-    /// expired, while other replicas may do so as soon as the leader is declared dead. `None`: this replica has no
-    /// penalty.
+    /// Returns when this deposed leader's penalty ends. Until then, it must wait for the leader Lease to expire, even
+    /// if the leader is declared dead. `None`: it has no penalty.
     pub(super) fn until(&self, now: Moment) -> Option<Moment> {
         (now < self.until).then_some(self.until)
     }
 
+    /// Halves the next penalty once for each `base` interval that has passed since the last penalty ended.
     fn decay(&mut self, now: Moment) {
         let first = self.first.as_micros().max(1);
         let steps = now.since(self.quiet).as_micros() / first;

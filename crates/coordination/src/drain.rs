@@ -46,8 +46,7 @@ impl Drain {
         self.since.get_or_insert(now);
     }
 
-    /// Cancels the drain of this replica, so that it may own buckets again. Returns whether that was still
-    /// possible.
+    /// Cancels the drain of this replica, so that it may own buckets again. Returns false if it is too late for that.
     pub(super) fn take_back(&mut self) -> bool {
         if !self.leaving {
             self.since = None;
@@ -55,8 +54,7 @@ impl Drain {
         !self.leaving
     }
 
-    /// Returns whether this pod is leaving the fleet: all that it still has to do is to write into its member Lease
-    /// that it has left.
+    /// Returns whether the drain is over, and this pod only has to write into its member Lease that it has left.
     pub(super) const fn is_leaving(&self) -> bool {
         self.leaving
     }
@@ -72,7 +70,8 @@ impl Drain {
         asked && heir(view).is_some()
     }
 
-    /// Takes the next step of this replica's drain, if one is due.
+    /// Advances this replica's drain: hands over the leadership, waits until other pods have taken its buckets (shards)
+    /// or the deadline has passed, then leaves the fleet. A cordoned replica only gives up the leadership.
     pub(super) fn step(&mut self, now: Moment, parts: Parts<'_>) {
         let Some(since) = self.since else {
             if parts.view.stays {
@@ -96,7 +95,7 @@ impl Drain {
         };
         let deadline = since.after(view.timing.drain);
         if self.leaving {
-            // The goodbye is a courtesy: without it others find out by themselves.
+            // The last write of the Lease is optional: without it, other replicas detect the exit by themselves.
             let last = deadline.after(view.timing.late);
             if last <= now {
                 register.end(out);
@@ -120,7 +119,7 @@ impl Drain {
             .map
             .as_ref()
             .is_some_and(|map| map.grants.values().any(|grant| grant.owner == *me));
-        // A map that has it as Active may be followed by one that grants it something.
+        // While the ShardMap lists this pod as Active, its next version may still assign buckets to it.
         let state = view.map.as_ref().and_then(|map| map.state(me));
         let passed_over = matches!(
             state,
@@ -156,8 +155,8 @@ fn step_down(now: Moment, parts: Parts<'_>) {
     }
 }
 
-/// Returns the replica that becomes the next leader when this one gives up the leadership: the one with the newest
-/// build, or of several the first by name. `None`: no other replica can lead.
+/// Returns the preferred next leader: the eligible replica with the newest build, and of several the first by name.
+/// `None`: no other replica can lead.
 fn heir(view: &View) -> Option<Holder> {
     view.heirs()
         .max_by(|(one, a), (other, b)| newer(&a.build, &b.build).then_with(|| other.cmp(one)))

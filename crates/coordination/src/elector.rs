@@ -41,8 +41,7 @@ struct Leading {
 #[derive(Clone, Debug)]
 pub(super) struct Elector {
     leading: Option<Leading>,
-    /// True if the leader Lease must be read before this replica writes it, because its stored state isn't known for
-    /// certain.
+    /// True if the leader Lease must be read before the next write, because its stored state is uncertain.
     unsure: bool,
     /// True if the next write of the leader Lease must raise the term, to tell this leadership from earlier ones.
     bump: bool,
@@ -74,11 +73,10 @@ impl Elector {
         self.leading.as_ref().map(|leading| leading.record.term)
     }
 
-    /// Returns the end of this replica's penalty, which it has because it was replaced as leader although its
-    /// process still ran. Until then, it may take the leader Lease only once the Lease has expired, not as soon as
-    /// the leader is declared dead. `None`: it has no penalty, or there are no other replicas.
+    /// Returns the end of this replica's penalty for having been deposed as leader while it still ran. Until then, it
+    /// must wait for the leader Lease to expire, even if the leader is declared dead. `None`: it has no penalty.
     pub(super) fn damped(&self, view: &View, now: Moment) -> Option<Moment> {
-        // Where nobody else lives, nobody's lead is disturbed.
+        // A replica without peers can't disturb another leader, so it needs no penalty.
         let alone = !view.may_have_peers();
         if alone || planted!(view.protocol, NoDamping) {
             return None;
@@ -97,9 +95,7 @@ impl Elector {
         self.bump
     }
 
-    /// Ends this replica's leadership, if it leads, because others have declared the replica dead, or another
-    /// process with the same Pod name has taken its place. The process must then join the fleet anew, under a new
-    /// identity.
+    /// Ends this replica's leadership, if any, because the replica was declared dead or replaced by another process.
     pub(super) fn died(&mut self, now: Moment, out: &mut Out) {
         if self.leading.take().is_some() {
             self.damping.deposed(now);
@@ -205,8 +201,7 @@ impl Elector {
             return;
         };
         if view.leading() == view.holder.as_ref() {
-            // It names this holder, after a lost answer or by an editor's hand: a read shows
-            // whether it does.
+            // The Lease seems to name this replica, after a lost answer or a manual edit. A read confirms that.
             out.ask(now, Object::Leader, Purpose::Read, Op::Read);
             return;
         }
@@ -222,6 +217,7 @@ impl Elector {
             return;
         };
         let mut turn = opening.turn(view);
+        // A recently deposed leader waits until its penalty ends or the Lease expires, whichever comes first.
         if let Some(until) = self.damped(view, now).filter(|_| opening.early) {
             if !self.damped {
                 out.emit(Event::Damped);
@@ -241,6 +237,7 @@ impl Elector {
         self.take(now, view, observed.resource_version.clone(), out);
     }
 
+    /// Tries to acquire the leader Lease under a new term: replaces it at `version`, or creates it if there is none.
     fn take(&mut self, now: Moment, view: &View, at: Option<ResourceVersion>, out: &mut Out) {
         let stored = view.leader.as_ref().and_then(|l| l.record.as_ref());
         let term = self.next_term(view, stored.map_or(0, |record| record.term));
@@ -275,8 +272,7 @@ impl Elector {
         };
         self.term = [stored, view.map_term(), own]
             .into_iter()
-            // A remembered term of `REACHABLE - 1` is ignored once no object has it any more: there
-            // would be no term left above it.
+            // A term that is only remembered is ignored if no valid term is left above it.
             .chain((lease + 1 < REACHABLE).then_some(lease))
             .filter(|term| *term < REACHABLE)
             .fold(0, u64::max)
@@ -284,8 +280,7 @@ impl Elector {
         self.term
     }
 
-    /// Handles the API server's answer to a request about the leader Lease. The caller has recorded the answer in
-    /// `view` already.
+    /// Handles the API server's answer to a request about the leader Lease. `view` already contains the answer.
     pub(super) fn answered(
         &mut self,
         now: Moment,
@@ -334,8 +329,8 @@ impl Elector {
                 if *purpose == Purpose::Keep {
                     self.bump = false;
                 }
-                // A term that this process has not tried was written by an editor. It may have been
-                // another leader's, so it is raised before anything is written under it.
+                // A term that this process never tried comes from a manual edit. Another leader may have used it, so it
+                // is raised before anything is written under it.
                 self.bump |= *purpose == Purpose::Read && term != self.term;
                 self.term = self.term.max(term);
                 // A record that a read found may be about to expire: it is renewed at once.
@@ -359,8 +354,7 @@ impl Elector {
                 if *purpose == Purpose::Release {
                     out.emit(Event::Deposed(Deposed::Released));
                 } else {
-                    // Damping is for a leader that another one replaced, not for one whose Lease
-                    // was deleted by hand.
+                    // The penalty applies only if another replica took over, not if the Lease was deleted by hand.
                     if view.leading().is_some() {
                         self.damping.deposed(now);
                     }

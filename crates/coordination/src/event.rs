@@ -84,8 +84,7 @@ pub enum Event {
     /// This leader has written a new version of the ShardMap.
     Wrote {
         version: u64,
-        /// Number of buckets that got a new epoch: the number under which the owner of a bucket writes, so that
-        /// writes of earlier owners can be refused.
+        /// Number of buckets that got a new epoch, the fencing token by which writes of earlier owners are refused.
         issued: usize,
         /// Number of buckets that are on their way to another owner.
         moves: usize,
@@ -104,16 +103,14 @@ pub enum Event {
         /// Highest version of the ShardMap that is known so far. 0: no replica remembers a ShardMap.
         highest: u64,
     },
-    /// A bucket gets a new epoch, the number that its owner adds to each write. Under the old one, a gateway's
-    /// journal or an Ingestor's status would refuse the owner's writes, because it has stored a write with a higher
-    /// number, or one of another replica with the same number.
+    /// A bucket gets a new epoch (fencing token). Under the old one, a gateway's journal or an Ingestor's status
+    /// refuses the owner's writes, because it has stored a higher epoch, or the same one from another replica.
     Reissued(Bucket),
     /// A gateway's journal or an Ingestor's status has accepted such a high epoch (the number under which a
     /// bucket's owner writes) that no higher one is left. That journal or Ingestor must be created anew.
     EpochAtMaximum {
         bucket: Bucket,
-        /// Epoch (the number under which a bucket's owner writes) of the last write that is stored in the gateway's
-        /// journal or the Ingestor's status.
+        /// Epoch (fencing token) of the last write that the gateway's journal or the Ingestor's status has stored.
         epoch: Epoch,
     },
     /// The stored ShardMap is older than one seen before, or has impossible values, so this replica doesn't use it.

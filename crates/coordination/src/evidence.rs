@@ -43,9 +43,8 @@ use super::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Role {
     pub(super) leads: bool,
-    /// End of this replica's penalty, which it has because it was replaced as leader although its process still
-    /// ran. Until then, it may declare the present leader dead only if the leader's member Lease has expired, not
-    /// already because it can't reach the leader. `None`: it has no penalty.
+    /// End of this replica's penalty for having been deposed as leader while it still ran. Until then, it may declare
+    /// the leader dead only if the leader's member Lease has expired. `None`: it has no penalty.
     pub(super) damped: Option<Moment>,
 }
 
@@ -114,8 +113,7 @@ impl Evidence {
         self.suspects.get(holder).is_some_and(Suspect::unreachable)
     }
 
-    /// Returns the replicas that count as unreachable, because a majority of the others has failed to reach them
-    /// for half a minute. Their buckets move to other replicas.
+    /// Returns the replicas that a majority of the others couldn't reach for 30 s. Their buckets move away.
     pub(super) fn all_unreachable(&self) -> BTreeSet<Holder> {
         self.suspects
             .iter()
@@ -182,6 +180,7 @@ impl Evidence {
     }
 }
 
+/// Writes a liveness challenge into the member Lease of `holder`, which must renew the Lease to prove it lives.
 fn challenge(now: Moment, view: &View, holder: &Holder, out: &mut Out) {
     let Some(by) = view.holder.clone() else {
         return;
@@ -240,8 +239,7 @@ fn mark_dead(
     out.ask(now, object, Purpose::Mark(holder.clone(), why), op);
 }
 
-/// Creates the content of a member Lease for a replica whose own one is gone: nothing is known of the replica
-/// except that it is dead.
+/// Creates a member Lease that only says that `holder` is dead, for a replica whose own Lease is gone.
 fn placeholder_record(view: &View, holder: &Holder) -> MemberRecord {
     let nothing: Arc<str> = Arc::from("");
     MemberRecord {
@@ -266,7 +264,8 @@ fn placeholder_record(view: &View, holder: &Holder) -> MemberRecord {
     }
 }
 
-/// Returns the earliest time at which this replica may declare `holder` dead. `None`: never.
+/// Returns the earliest time at which this replica may declare `holder` dead. The leader may do so at once. Other
+/// replicas may judge only the leader, staggered by their rank as successors. `None`: never.
 fn turn(
     now: Moment,
     view: &View,
@@ -286,6 +285,7 @@ fn turn(
     Some(role.damped.map_or(turn, |damped| damped.max(turn)))
 }
 
+/// Takes the next step against a replica that may be dead: reads its Lease, challenges it, or declares it dead.
 fn judge(
     now: Moment,
     view: &View,

@@ -103,7 +103,7 @@ pub fn wanted(
         let owner = to.unwrap_or(&grant.owner).clone();
         wanted.current.insert(*bucket, owner);
     }
-    // The leader doesn't wait for ever, but how long it has waited only it knows.
+    // The leader ends this hold after a while, but only the leader knows when the update began.
     if rolling(&wanted) {
         wanted.balance = Balance::Held;
     }
@@ -156,6 +156,7 @@ fn choice(wanted: &Wanted, accounts: &BTreeMap<Holder, Account>, holder: Holder)
     }
 }
 
+/// Returns why a bucket (shard) has its present owner. `choices` are the eligible pods, the most preferred first.
 fn why(map: &ShardMapSpec, wanted: &Wanted, bucket: Bucket, choices: &[Choice]) -> Why {
     let Some(grant) = map.grants.get(&bucket) else {
         return Why::Unowned;

@@ -50,8 +50,8 @@ impl Gate {
         self.open
     }
 
-    /// Allows or forbids this pod's workers to start writes. `renewed` is when the last confirmed renewal of the
-    /// pod's member Lease was sent. `None`: this process is no member of the fleet now.
+    /// Opens or shuts the gate, which lets this pod's workers start writes. It is open while both the last confirmed
+    /// renewal of the member Lease (`None`: not a member) and the view of the ShardMap are younger than the timeout.
     pub(super) fn step(&mut self, now: Moment, renewed: Option<Moment>, out: &mut Out) {
         let until = match (renewed, self.mapped) {
             (Some(renewed), Some(mapped)) => Some(renewed.min(mapped).after(self.wait)),

@@ -53,35 +53,29 @@ use base::{Bucket, Epoch};
 pub(super) struct Leader {
     /// Term in which this replica leads. `None`: it doesn't lead.
     term: Option<u64>,
-    /// True if the ShardMap must be read before this leader writes it again, since its stored state isn't known for
-    /// certain.
+    /// True if the ShardMap must be read before the next write, because its stored state is uncertain.
     pub(super) unsure: bool,
-    /// Values of two counters, [`View::changes`] and `input_count`, when this leader last worked out the next version of
-    /// the ShardMap. They count all news that could change the result, so while both stay the same, it needn't be
-    /// worked out again. `None`: it must be.
+    /// Values of [`View::changes`] and `input_count` when the next version of the ShardMap was last planned. While both
+    /// stay the same, the plan would be the same. `None`: a new plan is needed.
     planned: Option<(u64, u64)>,
-    /// Counter of news that may call for a new version of the ShardMap, such as an owner that has stopped work on a
-    /// bucket, or a deadline that has passed. Changes of member Leases and of the stored ShardMap are counted in
-    /// `View::changes`.
+    /// Counter of news that may call for a new version of the ShardMap, such as an owner that has stopped work, or a
+    /// deadline that has passed. Changes of member Leases and of the stored ShardMap count in `View::changes`.
     input_count: u64,
     moves: Moves,
     healing: Option<Healing>,
-    /// Buckets whose owner can't write to a gateway's journal or an Ingestor's status, because another replica's
-    /// write is stored there that has a higher epoch, or the same one. The epoch is a number that the owner of a
-    /// bucket adds to each write. The values are the epoch of the stored write, and the replica that made it.
+    /// Buckets whose owner's writes a gateway's journal or an Ingestor's status refuses, because another replica has
+    /// written there with the same or a higher epoch (fencing token). The values are that epoch and that replica.
     fences: BTreeMap<Bucket, (Epoch, Holder)>,
     loads: BTreeMap<Bucket, u32>,
     /// Loads of the buckets when the leader last checked whether they are balanced. Plans for the ShardMap use this
     /// copy, so that each new measurement doesn't move buckets.
     weighed: BTreeMap<Bucket, u32>,
-    /// Highest version of the ShardMap that any replica was known to have seen when this leader last requested the
-    /// ShardMap from the API server. If the answer is older than that, the newest ShardMap is lost and must be
-    /// recreated. But if a replica has seen a still higher version since, the answer may only have been late, so
-    /// the leader first reads again.
+    /// Highest version of the ShardMap that was known anywhere when this leader last requested it. An older answer
+    /// means that the newest ShardMap is lost. If a higher version has become known since, the leader first reads
+    /// again.
     asked_at: u64,
-    /// True if the API server has refused this leader's new ShardMap in place of an invalid or outdated one. The old
-    /// one may have the highest possible version or term, which no new one can exceed, so the leader deletes it before
-    /// it writes again.
+    /// True if the API server has refused a recreated ShardMap. The stored one may have a version or term that can't be
+    /// exceeded, so the leader deletes it before it writes again.
     stuck: bool,
     unreachable: BTreeSet<Holder>,
     /// Since when a rolling update of the fleet is under way.
@@ -94,9 +88,7 @@ pub(super) struct Leader {
     backoff: Backoff,
 }
 
-/// Parts with which this leader writes the ShardMap: its view of the fleet, its part in the leader election, the
-/// evidence of who is dead, the function that assigns buckets to pods, random numbers, and the queue of actions to
-/// carry out.
+/// Other parts of the replica that the leader needs to write the ShardMap.
 pub(super) struct LeaderContext<'a> {
     pub(super) view: &'a mut View,
     pub(super) elector: &'a mut Elector,
@@ -156,15 +148,13 @@ impl Leader {
         }
     }
 
-    /// Records the measured loads of buckets. They have no effect until the leader next checks whether the load is
-    /// balanced.
+    /// Records the measured loads of buckets. They take effect at the next check of the balance.
     pub(super) fn load(&mut self, loads: &[(Bucket, u32)]) {
         self.loads.extend(loads.iter().copied());
     }
 
-    /// Records what another replica, a gateway's journal or an Ingestor's status still knows of a lost ShardMap:
-    /// its highest version (`highest`), and perhaps a copy (`map`). Only replicas have copies. Journals and
-    /// statuses know the version because each write that they store names the one at which the bucket was assigned.
+    /// Records an answer to the leader's query about a lost ShardMap: the highest version that a replica, journal or
+    /// status knows of. Only replicas send the `query_id` and perhaps a copy of the `map`.
     pub(super) fn remembered(
         &mut self,
         number: Option<u64>,
@@ -223,10 +213,11 @@ impl Leader {
         }
         delete_dead_leases(now, context.view, context.out);
         if let Some(map) = sound(context.view) {
-            // Owners may have stopped before this leader knew that its map was written.
+            // Owners may have reported that they stopped a moving bucket before the write of this map was confirmed.
             let timing = &context.view.timing;
             self.moves.track(now, map, timing);
             self.input_count += self.moves.read(now, map, context.view.peers());
+            // Waits briefly for more owners to stop, so that one write completes several moves.
             let wait = self.took.clamp(timing.gather, timing.gather_most);
             let gathers = self.moves.batch_deadline(now, wait);
             if let Some(until) = gathers.filter(|_| !lists_dead_as_alive(map, context.view)) {
@@ -252,6 +243,7 @@ impl Leader {
         self.unsure = false;
     }
 
+    /// Plans and writes the next version of the ShardMap if any input has changed, or recreates a lost ShardMap.
     fn lead(&mut self, now: Moment, term: u64, context: &mut LeaderContext<'_>) {
         let at = match &context.view.stored_map {
             ObjectState::Unread => return,
@@ -264,8 +256,7 @@ impl Leader {
         };
         let Some(map) = sound(context.view).cloned() else {
             if self.asked_at < context.view.highest_anywhere() {
-                // Somebody has seen a newer map than the one that was read, which may just have
-                // been late.
+                // A newer version has become known since the read, so the map may not be lost: read it again.
                 self.unsure = true;
                 context.out.wake_at(now);
             } else {
@@ -275,6 +266,7 @@ impl Leader {
         };
         self.healing = None;
         let me = context.view.holder.clone();
+        // If another leader has written under this term or a later one, this leader needs a higher term first.
         let others = map.term > term || (map.term == term && Some(&map.leader) != me.as_ref());
         if others && !planted!(context.view.protocol, TermFromLeaseAlone) {
             context.elector.bump();
@@ -295,6 +287,7 @@ impl Leader {
         }
     }
 
+    /// Returns the version of the ShardMap that follows `map`, and emits its events. `None`: nothing needs to change.
     fn plan(
         &mut self,
         now: Moment,
@@ -322,9 +315,8 @@ impl Leader {
         next.map(Arc::new)
     }
 
-    /// Returns whether pods with too much load may give buckets to other pods. During a rolling update they may
-    /// not, because a bucket that moves to an old pod must move again when that pod is replaced. After ten minutes
-    /// they may all the same: an update that is stuck half-way must not keep the fleet unbalanced for ever.
+    /// Returns whether overloaded pods may give buckets (shards) away. A rolling update holds that back, since a bucket
+    /// that moves to an old pod must move again. The hold ends after ten minutes, in case the update is stuck.
     fn balance(&mut self, now: Moment, map: &ShardMapSpec, view: &View) -> Balance {
         if !rolling(&view.wanted(map)) {
             self.rolling = None;
@@ -338,7 +330,8 @@ impl Leader {
         }
     }
 
-    /// Recreates the ShardMap if it is missing, unreadable, or older than one that was seen.
+    /// Recreates the ShardMap if it is missing, unreadable, or older than one that was seen. The leader first asks what
+    /// others remember, then writes a higher version. `stored` is the old object's resourceVersion and UID, if any.
     fn heal(
         &mut self,
         now: Moment,
@@ -347,16 +340,15 @@ impl Leader {
         context: &mut LeaderContext<'_>,
     ) {
         if std::mem::take(&mut self.stuck) {
-            // The stored map's numbers leave no room above them: it is deleted, since a new object
-            // is compared with none.
+            // The API server refused the replacement, perhaps because the stored version or term can't be exceeded. The
+            // CRD checks that only on updates, so the object is deleted and then created anew.
             delete_map(now, at, context.out);
             return;
         }
         let view = &*context.view;
         if self.healing.is_none() {
             self.healing = Some(Healing::begin(now, view, context.chance, context.out));
-            // The map that is lost may have been written under this very term, and the new one has
-            // to differ from it.
+            // The lost map may have the present term (number of the leadership), and the new one needs a higher one.
             if view.map_term() > 0 {
                 context.elector.bump();
             }
@@ -397,14 +389,12 @@ impl Leader {
             (Answer::Done(_) | Answer::Absent, _) => self.backoff.reset(),
             (Answer::Conflict | Answer::Exists, _) => {
                 self.unsure = true;
-                // The plan was not written, so it is made anew even if the stored map says the same
-                // as before.
+                // The plan wasn't written, so it is made again even if the stored map is unchanged.
                 self.planned = None;
             }
             (Answer::Refused(why), _) => {
                 context.out.emit(Event::WriteRefused(Arc::clone(why)));
-                // Perhaps it refused the term: so the next attempt has a higher one, and reads the
-                // map first.
+                // The term may have been too low, so the next attempt raises it, and reads the map first.
                 self.stuck = self.healing.is_some();
                 self.unsure = true;
                 self.planned = None;
@@ -422,12 +412,15 @@ impl Leader {
         }
     }
 
+    /// Handles a request with an unknown outcome: after a backoff, the ShardMap is read and planned again.
     fn unknown(&mut self, now: Moment, chance: &mut Chance) {
         self.unsure = true;
         self.planned = None;
         self.backoff.failed(now, chance);
     }
 
+    /// Handles a confirmed write of the ShardMap: forgets the reports of refused writes that its new epochs (fencing
+    /// tokens) resolve, emits an event, and tells the other replicas the new version.
     fn wrote(&mut self, map: &Arc<ShardMapSpec>, context: &mut LeaderContext<'_>) {
         self.backoff.reset();
         self.healing = None;
@@ -453,18 +446,16 @@ impl Leader {
     }
 }
 
-/// Returns whether the bucket's owner, which `grant` names, can't write to a gateway's journal or an Ingestor's
-/// status any more and needs a new epoch. The epoch is a number that the owner adds to each write. The owner's
-/// writes are refused if the last stored write, by the replica `holder`, has a higher epoch, or the same one from
-/// another replica.
+/// Returns whether a store refuses the writes of the owner in `grant`, after it has accepted a write of `holder` with
+/// `epoch` (the fencing token).
 pub(super) fn above(epoch: Epoch, holder: &Holder, grant: &Grant) -> bool {
     epoch > grant.epoch || (epoch == grant.epoch && *holder != grant.owner)
 }
 
 /// Returns the stored ShardMap, if it is the one that this replica follows and nobody has seen a newer one.
 ///
-/// A map that was just read and isn't followed has other contents at a version that was seen
-/// before: it was deleted and created anew. Nobody would ever follow it.
+/// A stored map that differs from the followed one has reused a version: it was deleted and created anew. No replica
+/// would follow it.
 fn sound(view: &View) -> Option<&Arc<ShardMapSpec>> {
     let ObjectState::There { record, .. } = &view.stored_map else {
         return None;

@@ -33,20 +33,16 @@ pub enum Body {
     /// leader, and repeats it at intervals and at each new version of the ShardMap, as long as the ShardMap lists
     /// the moves.
     Released {
-        /// Buckets on which the sender has stopped work, each with its epoch: the number under which the sender
-        /// wrote for the bucket.
+        /// Buckets on which the sender has stopped work, each with the epoch (fencing token) under which it wrote.
         buckets: Vec<(Bucket, Epoch)>,
         /// Version of the ShardMap that tells the sender to give these buckets to other replicas.
         version: u64,
     },
-    /// Message to the leader: a gateway's journal or an Ingestor's status has refused the sender's write for a
-    /// bucket. It had already stored a write of another replica whose epoch (a number that each write has) is
-    /// higher than the sender's or the same. The sender needs a new epoch for the bucket.
+    /// Message to the leader: the sender needs a new epoch (fencing token) for a bucket. A gateway's journal or an
+    /// Ingestor's status has refused its write, because another replica has written with the same or a higher epoch.
     Fenced {
         bucket: Bucket,
-        /// Epoch of the other replica's write that is stored in the journal or the status, and because of which the
-        /// sender's write was refused. The epoch is a number that the owner of a bucket adds to each write; a write
-        /// with a lower one than the last is refused.
+        /// Epoch (fencing token) of the stored write, because of which the sender's write was refused.
         epoch: Epoch,
         /// Replica that made the stored write, because of which the sender's write was refused.
         holder: Holder,

@@ -8,9 +8,8 @@ use serde::{Deserialize, Serialize};
 /// hold it exactly.
 pub const MOST: u64 = (1 << 52) - 1;
 
-/// Terms, versions, epochs and incarnations from this limit on are ignored if another replica or an object in the
-/// API server names them. Each new number must be higher than all known ones, so a manual edit that sets one to
-/// nearly the maximum would otherwise leave no numbers for the fleet.
+/// Limit from which terms, versions, epochs and incarnations of other replicas and objects are ignored. New numbers
+/// must exceed all known ones, so a manual edit to nearly the maximum would otherwise leave none for the fleet.
 pub const REACHABLE: u64 = MOST - (1 << 20);
 
 /// Versions of the ShardMap from this limit on are ignored if another replica says that it has seen them. If the
@@ -39,8 +38,7 @@ impl fmt::Display for PodName {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Holder {
     pub pod: PodName,
-    /// Number that the pod's process has claimed for itself, from 1. It rises when the pod restarts or was declared
-    /// dead.
+    /// Number that the pod's process has claimed, from 1. It rises when the pod restarts or was declared dead.
     pub incarnation: u64,
 }
 

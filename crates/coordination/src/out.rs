@@ -19,8 +19,7 @@ use super::{
 pub(super) enum Purpose {
     /// The request reads an object to know its present state.
     Read,
-    /// The request makes this process a member of the fleet: it writes the identity `pod#incarnation` into its
-    /// member Lease. The incarnation is a number that is higher than that of each earlier process of the pod.
+    /// The request joins the fleet: it writes a new identity `pod#incarnation` into this pod's member Lease.
     Claim,
     /// The request renews this replica's member Lease.
     Renew,
@@ -34,15 +33,13 @@ pub(super) enum Purpose {
     Release,
     /// The request writes this new version of the ShardMap.
     Map(Arc<ShardMapSpec>),
-    /// The request deletes a stored ShardMap that no new one could replace, because its version or its term is
-    /// almost the highest possible number. The term is the number of the leadership under which it was written.
+    /// The request deletes a stored ShardMap whose version or term is so high that no new one could replace it.
     Unmap,
     /// The request reads the member Lease of another replica, which may be dead.
     Check(Holder),
     /// The request asks another replica, which may be dead, whether it lives.
     Challenge(Holder),
-    /// The request writes into another replica's member Lease that this replica is dead. The second value is the
-    /// reason.
+    /// The request writes into another replica's member Lease that it is dead, for this reason.
     Mark(Holder, Evidence),
     /// The request deletes the member Lease of a replica that has been dead for long.
     Bury,
@@ -90,12 +87,12 @@ impl Out {
         self.version = version;
     }
 
-    /// Forgets when this replica next has something to do. The caller then runs all tasks of the replica, such as
-    /// the leader election and the renewal of its Lease, and each task says anew when it must run again.
+    /// Clears the wake-up time. The caller then runs all parts of the replica, and each sets its timer anew.
     pub(super) const fn clear_wake(&mut self) {
         self.wake = None;
     }
 
+    /// Requests a wake-up at `moment`. The earliest requested time wins.
     pub(super) fn wake_at(&mut self, moment: Moment) {
         self.wake = Some(self.wake.map_or(moment, |wake| wake.min(moment)));
     }
@@ -130,7 +127,7 @@ impl Out {
         self.pending.values().any(|asked| asked.object == *object)
     }
 
-    /// Sends a request to the API server. The caller has made sure that the object isn't [`Out::busy`].
+    /// Queues a request to the API server. The caller has checked that none about this object is in flight.
     pub(super) fn ask(&mut self, now: Moment, object: Object, purpose: Purpose, op: Op) {
         self.requests += 1;
         let id = RequestId(self.requests);

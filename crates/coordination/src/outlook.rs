@@ -28,6 +28,7 @@ pub fn outlook(map: &ShardMapSpec, leases: &[MemberRecord]) -> ShardMapSpec {
     next
 }
 
+/// Predicts a member's next state in the ShardMap from its Lease. A Lease of an earlier incarnation changes nothing.
 fn state(member: &Member, lease: &MemberRecord) -> MemberState {
     let dead = match lease.holder.incarnation.cmp(&member.incarnation) {
         std::cmp::Ordering::Less => return member.state,

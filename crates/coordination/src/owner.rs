@@ -83,9 +83,8 @@ impl Owner {
         }
     }
 
-    /// Returns the buckets that this pod still holds, with their progress: the pod works on the bucket, is
-    /// stopping, or has stopped and waits until another pod takes it. Each bucket also has its epoch, a number that
-    /// this pod adds to its writes for the bucket.
+    /// Returns the buckets (shards) that this pod still holds, each with its epoch (fencing token) and the progress of
+    /// the work. A stopped bucket is listed until another pod has taken it.
     pub(super) fn all(&self) -> impl Iterator<Item = (Bucket, Epoch, Progress)> {
         self.work.iter().map(|(bucket, work)| {
             let progress = match work.stage {
@@ -156,7 +155,7 @@ impl Owner {
         };
         work.stage = Stage::Stopped;
         if let Some((map, me)) = self.done.clone() {
-            // The mutant resumes at the next version that lists the move.
+            // Only a bug that tests plant skips this call, so as to resume at the next version that lists the move.
             let listed = map.moves.contains_key(&bucket);
             if !(listed && planted!(self.protocol, ResumesWhileMoving)) {
                 self.reconcile_bucket(&map, &me, bucket, out);
@@ -167,9 +166,8 @@ impl Owner {
         }
     }
 
-    /// Handles another replica's report that it has stopped work on a bucket. Normally this does nothing, because
-    /// the next owner starts only when the ShardMap gives it the bucket. In some tests it starts at once, to prove
-    /// that they notice this mistake.
+    /// Does nothing in production: the next owner of a bucket starts only when the ShardMap says so. With a bug that
+    /// tests plant, it starts as soon as the previous owner reports that it has stopped.
     pub(super) fn on_peer_released(
         &mut self,
         bucket: Bucket,
@@ -205,6 +203,7 @@ impl Owner {
         self.repeat(now, view, out);
     }
 
+    /// Reconciles each bucket (shard) that this pod holds or newly gets. Entries edited by hand start no new work.
     fn carry_out(&mut self, map: &ShardMapSpec, me: &Holder, view: &View, out: &mut Out) {
         let mine = map
             .grants
@@ -217,7 +216,7 @@ impl Owner {
         }
     }
 
-    /// Brings this pod's work on one bucket in line with the ShardMap.
+    /// Starts, stops or drops this pod's work on one bucket (shard), as the ShardMap demands.
     fn reconcile_bucket(&mut self, map: &ShardMapSpec, me: &Holder, bucket: Bucket, out: &mut Out) {
         let Some(grant) = map.grants.get(&bucket).filter(|grant| grant.owner == *me) else {
             if self.work.remove(&bucket).is_some() {
@@ -251,7 +250,7 @@ impl Owner {
             {
                 *work
             }
-            // Epochs only rise: a lower one is an editor's mistake.
+            // Epochs (fencing tokens) only rise. A lower one comes from a manual edit, and is ignored.
             (Some(work), false) if work.stage == Stage::Working && work.epoch >= epoch => *work,
             (Some(_), true) | (Some(_) | None, false) => {
                 out.push(Action::Own { bucket, epoch });
@@ -302,9 +301,8 @@ impl Owner {
             .map(|(bucket, work)| (*bucket, work.epoch))
     }
 
-    /// Returns the version of the ShardMap that tells this pod to give buckets away, if the pod has stopped work on
-    /// all of them, but its messages about that don't seem to reach the leader. The pod then writes the version
-    /// into its member Lease, where the leader finds it. Returns 0 if that isn't needed.
+    /// Returns the ShardMap's version if this pod has stopped all buckets (shards) that it must give away, but its
+    /// messages don't seem to reach the leader. The version then goes into the member Lease instead. Otherwise 0.
     pub(super) fn unacknowledged_version(&self, now: Moment, view: &View) -> u64 {
         let (Some((map, me)), Some(untaken)) = (&self.done, self.untaken) else {
             return 0;
@@ -324,6 +322,7 @@ impl Owner {
         if all { map.version } else { 0 }
     }
 
+    /// Repeats at intervals the report that this pod has stopped work on buckets (shards), since messages may be lost.
     fn repeat(&mut self, now: Moment, view: &View, out: &mut Out) {
         let stopped = self.work.values().any(|work| work.stage == Stage::Stopped);
         if !stopped {

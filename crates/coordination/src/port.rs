@@ -178,25 +178,20 @@ pub enum Input {
     /// was finished is committed to the journal.
     Released {
         bucket: Bucket,
-        /// Epoch of the bucket while the workers wrote for it: a number that rises when the bucket gets a new
-        /// owner, and that the workers add to each write. A report about an earlier epoch is ignored.
+        /// Epoch (fencing token) under which the workers wrote. A report about an earlier epoch is ignored.
         epoch: Epoch,
     },
     /// A gateway's journal or an Ingestor's status has refused a write of this pod, because it has accepted one
     /// under a higher epoch, or under the same epoch from another replica.
     Fenced {
         bucket: Bucket,
-        /// Epoch of the write that the gateway's journal or the Ingestor's status had already stored when it
-        /// refused this pod's write. The epoch is a number that the owner of a bucket adds to each write.
+        /// Epoch (fencing token) that the journal or the status had stored when it refused this pod's write.
         epoch: Epoch,
-        /// Replica that made the write which the journal or the status had already stored when it refused this
-        /// pod's write.
+        /// Replica that made the stored write, because of which this pod's write was refused.
         holder: Holder,
     },
-    /// Answer to [`Action::Survey`], by which the leader recreates a lost ShardMap: the highest epoch of any write
-    /// in one gateway's journal, or in the statuses of all Ingestors. The epoch is a number that the owner of a
-    /// bucket adds to each write, and a write with a lower one than the last is refused. There may be several such
-    /// answers, or none.
+    /// Answer to [`Action::Survey`], for recreating a lost ShardMap: the highest epoch (fencing token) in one gateway's
+    /// journal, or in the statuses of all Ingestors. There may be several such answers, or none.
     Surveyed(Epoch),
     /// This pod's caches are filled: it may get buckets and lead.
     Ready,
@@ -220,9 +215,8 @@ pub enum Action {
         object: Object,
         op: Op,
     },
-    /// Ask every gateway's journal and the Ingestors' statuses for the highest epoch of their stored writes,
-    /// because the ShardMap is lost. The epoch is a number that the owner of a bucket adds to each write, and a
-    /// write with a lower one than the last is refused. So the new ShardMap must begin with a higher number.
+    /// Ask every gateway's journal and the Ingestors' statuses for their highest stored epoch (fencing token), because
+    /// the ShardMap is lost. They refuse lower epochs, so the new ShardMap must begin with a higher one.
     Survey,
     /// Send a message to another replica. It may get lost.
     Send {

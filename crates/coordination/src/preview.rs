@@ -170,8 +170,7 @@ pub fn owners(layout: &Layout) -> BTreeMap<Bucket, Holder> {
     layout.iter().map(owner).collect()
 }
 
-/// Removes the pods for which `gone` is true from those that may own buckets. Returns `None` if `gone` is true for
-/// no pod.
+/// Removes the pods for which `gone` is true from the candidates, and notes their zones. `None`: no pod matched.
 fn take(wanted: &mut Wanted, gone: impl Fn(&Holder, &Candidate) -> bool) -> Option<()> {
     let (gone, left) = std::mem::take(&mut wanted.candidates)
         .into_iter()
@@ -189,7 +188,7 @@ fn take(wanted: &mut Wanted, gone: impl Fn(&Holder, &Candidate) -> bool) -> Opti
 /// Weight of a replica for which none is configured.
 const USUAL_WEIGHT: u32 = 100;
 
-/// Adds one pod to the fleet, named like the others, with the next free number.
+/// Adds a made-up pod to the candidates: with the next free number, the newest build, and in the emptiest zone.
 fn add(wanted: &mut Wanted) {
     let pods: BTreeSet<&str> = wanted
         .candidates

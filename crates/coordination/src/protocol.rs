@@ -7,75 +7,59 @@
 #[cfg(any(test, feature = "testing"))]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Mutation {
-    /// Deliberate bug, which tests switch on and must notice: the leader renews its Lease without naming the
-    /// `resourceVersion` that it has read, and overwrites the present holder.
+    /// Planted bug for tests: the leader renews its Lease without a `resourceVersion`, and overwrites the holder.
     RenewWithoutCas,
-    /// Deliberate bug, which tests switch on and must notice: a replica takes the leader Lease without naming the
-    /// `resourceVersion` that it has read, as the crate `kube-leader-election` does. So it may overwrite another
-    /// replica that has just taken the Lease.
+    /// Planted bug for tests: a replica takes the leader Lease without a `resourceVersion`, as the crate
+    /// `kube-leader-election` does. So it may overwrite another replica that has just taken the Lease.
     TakeByPatch,
-    /// Deliberate bug, which tests switch on and must notice: a replica compares the time that is written in a
-    /// Lease with its own clock to decide whether the Lease has expired, although the clocks of two machines may
-    /// differ.
+    /// Planted bug for tests: a replica compares the time in a Lease with its own clock to decide whether the Lease has
+    /// expired, although the clocks of two machines may differ.
     WallClocks,
-    /// Deliberate bug, which tests switch on and must notice: the leader gives a moving bucket to its next owner
-    /// without waiting until the present one has stopped.
+    /// Planted bug for tests: the leader gives a bucket to its next owner before the present one has stopped.
     SkipAcknowledgement,
-    /// Deliberate bug, which tests switch on and must notice: the next owner of a bucket starts work when the
+    /// Planted bug for tests: the next owner of a bucket starts work when the
     /// present one reports that it has stopped, before the ShardMap gives it the bucket.
     StartOnAcknowledgement,
-    /// Deliberate bug, which tests switch on and must notice: a replica declares another one dead even if that one
-    /// has renewed its member Lease meanwhile. The correct write names the version of the Lease that was read, and
-    /// so fails.
+    /// Planted bug for tests: a replica declares another one dead even if that one has renewed its member Lease
+    /// meanwhile. The correct write names the version of the Lease that was read, and so fails.
     MarkWithoutVersion,
-    /// Deliberate bug, which tests switch on and must notice: a replica that was declared dead goes on under the
-    /// same identity `pod#incarnation`. The correct code raises the incarnation, so that nobody takes the replica
-    /// for the dead one.
+    /// Planted bug for tests: a replica that was declared dead goes on under the same identity `pod#incarnation`. The
+    /// correct code raises the incarnation, so that nobody takes the replica for the dead one.
     MarkedGoesOn,
-    /// Deliberate bug, which tests switch on and must notice: a new leader derives the number of its leadership
-    /// (the term) from the leader Lease alone. If the Lease was deleted, that may be a number which the ShardMap or
-    /// an earlier leadership already has.
+    /// Planted bug for tests: a new leader derives the number of its leadership (the term) from the leader Lease alone.
+    /// If the Lease was deleted, the ShardMap or an earlier leadership may already have that number.
     TermFromLeaseAlone,
-    /// Deliberate bug, which tests switch on and must notice: a recreated ShardMap begins at version 1.
+    /// Planted bug for tests: a recreated ShardMap begins at version 1.
     VersionRestarts,
-    /// Deliberate bug, which tests switch on and must notice: a restarted process takes over the identity
-    /// `pod#incarnation` of the process before it from the pod's member Lease. The correct code raises the
-    /// incarnation by one.
+    /// Planted bug for tests: a restarted process reuses the identity `pod#incarnation` in the pod's member Lease. The
+    /// correct code raises the incarnation by one.
     IncarnationReused,
-    /// Deliberate bug, which tests switch on and must notice: one vote is enough to declare a replica dead.
+    /// Planted bug for tests: one vote is enough to declare a replica dead.
     MinorityMarks,
-    /// Deliberate bug, which tests switch on and must notice: a replica takes the Leases of others for expired
+    /// Planted bug for tests: a replica takes the Leases of others for expired
     /// although it had no contact with the API server, and so couldn't see that they were renewed.
     ClocksRunThroughOutage,
-    /// Deliberate bug, which tests switch on and must notice: messages are accepted from a replica that was
-    /// declared dead or replaced.
+    /// Planted bug for tests: messages are accepted from a replica that was declared dead or replaced.
     OldMessageAccepted,
-    /// Deliberate bug, which tests switch on and must notice: workers may go on writing while the pod can't confirm
-    /// that it still owns its buckets.
+    /// Planted bug for tests: workers go on writing while the pod can't confirm that it still owns its buckets.
     GateStaysOpen,
-    /// Deliberate bug, which tests switch on and must notice: an owner that has stopped work on a bucket, so that
+    /// Planted bug for tests: an owner that has stopped work on a bucket, so that
     /// another replica can take it, starts again before the move is over.
     ResumesWhileMoving,
-    /// Deliberate bug, which tests switch on and must notice: a replica follows a ShardMap that is older than one
-    /// seen before.
+    /// Planted bug for tests: a replica follows a ShardMap that is older than one seen before.
     OlderMapFollowed,
-    /// Deliberate bug, which tests switch on and must notice: a lost answer of the API server counts as success.
+    /// Planted bug for tests: a lost answer of the API server counts as success.
     UnknownIsDone,
-    /// Deliberate bug, which tests switch on and must notice: a replica that has answered that it lives is declared
-    /// dead all the same.
+    /// Planted bug for tests: a replica that has answered that it lives is declared dead all the same.
     AnswerIgnored,
-    /// Deliberate bug, which tests switch on and must notice: a pod that is being drained leaves the fleet before
-    /// other pods have taken its buckets.
+    /// Planted bug for tests: a draining pod leaves the fleet before other pods have taken its buckets.
     EarlyGoodbye,
-    /// Deliberate bug, which tests switch on and must notice: a deposed leader may become leader again at once,
-    /// before the leader Lease expires.
+    /// Planted bug for tests: a deposed leader may become leader again at once, before the leader Lease expires.
     NoDamping,
-    /// Deliberate bug, which tests switch on and must notice: a replica doesn't tell the leader that a gateway's
-    /// journal or an Ingestor's status has refused its write. So the leader doesn't give the bucket a new epoch,
-    /// the number under which the writes would be accepted.
+    /// Planted bug for tests: a replica doesn't tell the leader that a journal or a status has refused its write. So
+    /// the bucket gets no new epoch (fencing token) under which the writes would be accepted.
     FencedUntold,
-    /// Deliberate bug, which tests switch on and must notice: a bucket gets another owner and keeps its epoch, so
-    /// that writes of the previous owner aren't refused.
+    /// Planted bug for tests: a bucket changes its owner but not its epoch, so the old owner's writes aren't refused.
     EpochKept,
 }
 

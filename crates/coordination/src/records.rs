@@ -192,7 +192,7 @@ impl MemberState {
         matches!(self, Self::Active | Self::Draining)
     }
 
-    /// Returns whether a replica in this state may own buckets for now: all but the dead may.
+    /// Returns whether a replica in this state is alive, and so may keep its buckets for now.
     #[must_use]
     pub const fn lives(self) -> bool {
         !matches!(self, Self::Down)
@@ -200,8 +200,7 @@ impl MemberState {
 }
 
 impl ShardMapSpec {
-    /// Returns the state of this very replica. `None`: the ShardMap doesn't list its pod, or lists it with another
-    /// incarnation.
+    /// Returns the state of the replica `holder`. `None`: its pod isn't listed, or has another incarnation.
     #[must_use]
     pub fn state(&self, holder: &Holder) -> Option<MemberState> {
         self.members
@@ -214,7 +213,7 @@ impl ShardMapSpec {
     #[must_use]
     pub fn is_sound(&self, buckets: u16) -> bool {
         let known = |bucket: &Bucket| bucket.0 < self.buckets;
-        // From `REACHABLE` on there is no room to heal: the next leader could not go above it.
+        // Each successor needs a higher number, so numbers near the maximum (from `REACHABLE` on) are invalid.
         self.version < REACHABLE
             && self.term < REACHABLE
             && self.buckets == buckets
@@ -248,9 +247,8 @@ impl ShardMapSpec {
             .map(|(holder, _)| holder)
     }
 
-    /// Returns the highest incarnation with which the ShardMap names a pod: as a member, as the leader, or as an
-    /// owner of buckets. The incarnation is a number that rises each time that the pod restarts or is declared
-    /// dead. 0: the ShardMap doesn't name the pod.
+    /// Returns the highest incarnation (restart counter) of `pod` anywhere in the ShardMap: as a member, as the leader,
+    /// as an owner of buckets, or in a move. 0: the ShardMap doesn't name the pod.
     #[must_use]
     pub fn incarnation(&self, pod: &PodName) -> u64 {
         let member = self.members.get(pod).map_or(0, |member| member.incarnation);

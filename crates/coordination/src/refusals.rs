@@ -18,9 +18,8 @@ use super::{
 };
 use base::{Bucket, Epoch};
 
-/// Buckets for which a gateway's journal or an Ingestor's status refuses this pod's writes. The reason is another
-/// replica's write that is stored there, with a higher epoch (a number that each write has) than this pod's, or the
-/// same one. For each bucket, `known` has the epoch of that stored write, and the replica that made it.
+/// Buckets for which a gateway's journal or an Ingestor's status refuses this pod's writes, because another replica has
+/// written there with the same or a higher epoch (fencing token). `by_bucket` has that epoch and replica.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Refusals {
     known: BTreeMap<Bucket, (Epoch, Holder)>,
@@ -42,16 +41,14 @@ impl Refusals {
         }
     }
 
-    /// Forgets all refused writes. This process has made them under a former identity `pod#incarnation`, which it
-    /// had to give up because it was declared dead or replaced.
+    /// Forgets all refused writes, because this process has given up the identity under which it made them.
     pub(super) fn clear(&mut self) {
         *self = Self::default();
     }
 
-    /// Tells the leader for which buckets this pod can't write any more, because gateways' journals or Ingestors'
-    /// statuses have stored another replica's write with a higher epoch or the same one. Repeats that at intervals,
-    /// until the ShardMap gives the bucket a higher epoch or another owner. `leader` is needed if this replica leads;
-    /// `None`: another one leads, and gets a message.
+    /// Reports to the leader, at intervals, the buckets (shards) whose writes are refused for an outdated epoch
+    /// (fencing token), until the ShardMap gives them a higher one or another owner. `leader` is `Some` if this replica
+    /// leads.
     pub(super) fn step(
         &mut self,
         now: Moment,
@@ -83,7 +80,7 @@ impl Refusals {
                     out.send(&leader.clone(), body);
                 }
             }
-            // An epoch that no map can pass is told once.
+            // An epoch near the maximum can never be exceeded, so it is reported only once.
             self.known.retain(|_, (epoch, _)| epoch.0 < REACHABLE);
             self.repeat = Some(now.after(view.timing.repeat));
         }

@@ -29,8 +29,7 @@ use super::{
 enum Phase {
     /// This process hasn't joined the fleet yet, and has no identity `pod#incarnation`.
     Unborn,
-    /// This process is a member of the fleet. It has an identity such as `core-0#3`, the name of its pod and a
-    /// number that rises when the pod restarts, and it renews its member Lease.
+    /// This process is a member of the fleet, with an identity such as `core-0#3`, and renews its member Lease.
     Live,
     /// This process is leaving the fleet. All that it still has to do is to write that into its member Lease.
     Leaving,
@@ -46,8 +45,7 @@ enum Stand {
     Unsure,
     /// This replica has no member Lease.
     Absent,
-    /// This replica's member Lease exists, at this version and with this content. `None`: the content can't be
-    /// read.
+    /// This replica's member Lease exists, at this version and with this content (`None`: unreadable).
     There(ResourceVersion, Option<MemberRecord>),
 }
 
@@ -61,8 +59,7 @@ pub(super) struct Register {
     /// a read that is already under way may be older than that.
     doubt: bool,
     claim: u64,
-    /// Highest incarnation that this process has had or tried to get. The incarnation is a number that a process
-    /// takes when it joins the fleet, to be told from earlier processes of the same pod.
+    /// Highest incarnation, the number after `#` in `core-0#3`, that this process has had or tried to get.
     highest: u64,
     renewals: u64,
     /// When the last confirmed renewal of this replica's member Lease was sent.
@@ -87,8 +84,7 @@ impl Register {
         }
     }
 
-    /// Begins to leave the fleet: this replica owns no buckets any more, and must write into its member Lease that
-    /// it leaves.
+    /// Begins to leave the fleet, once this replica owns no buckets. The next write of its member Lease announces that.
     pub(super) fn leave(&mut self) {
         if self.phase == Phase::Live {
             self.phase = Phase::Leaving;
@@ -116,10 +112,8 @@ impl Register {
         }
     }
 
-    /// Checks this replica's member Lease as a watch shows it. Returns a reason if the replica must give up its
-    /// identity `pod#incarnation`, because others have declared it dead or another process has replaced it. If the
-    /// Lease is unexpected in another way, the replica first reads it from the API server, since the watch may be
-    /// late.
+    /// Checks a watch event for this replica's own member Lease. Returns why the replica must give up its identity, if
+    /// it was declared dead or replaced. Any other unexpected content schedules a read, since the watch may lag.
     pub(super) fn on_lease_seen(&mut self, view: &View, stored: Option<&Stored>) -> Option<Death> {
         let Some(Stored {
             record: Record::Member(record),
@@ -141,8 +135,8 @@ impl Register {
         None
     }
 
-    /// Returns why this replica must give up its identity `pod#incarnation`, if `record`, the content of its member
-    /// Lease, says so: others have declared it dead, or another process has replaced it. `None`: it may go on.
+    /// Returns why this replica must give up its identity `pod#incarnation`, if `record`, its member Lease, shows that
+    /// it was declared dead or replaced. The Lease's `claim` is the random nonce of the process that wrote it.
     fn verdict(&self, view: &View, record: &MemberRecord) -> Option<Death> {
         let holder = view.holder.as_ref()?;
         if record.holder.incarnation > holder.incarnation {
@@ -168,14 +162,14 @@ impl Register {
         (over && !planted!(view.protocol, MarkedGoesOn)).then_some(Death::Down)
     }
 
-    /// Ends this replica's present identity `pod#incarnation`, so that it can take the next one.
+    /// Gives up this replica's identity `pod#incarnation`, and draws a new nonce, so that writes of its member Lease
+    /// under the old identity are no longer taken for its own. The process then rejoins, unless it is leaving.
     pub(super) fn die(&mut self, now: Moment, chance: &mut Chance) {
         self.renewed = None;
         self.claim = chance.next();
         self.due = now;
         self.phase = match self.phase {
             Phase::Unborn | Phase::Live => Phase::Unborn,
-            // A process that leaves claims no further incarnation.
             Phase::Leaving | Phase::Ended => Phase::Leaving,
         };
     }
@@ -215,9 +209,8 @@ impl Register {
         None
     }
 
-    /// Makes this process a member of the fleet, by writing its identity `pod#incarnation` into its member Lease.
-    /// The incarnation is a number that must be higher than those of all earlier processes of the same pod. The
-    /// ShardMap may still name one of these, so nothing is written before the ShardMap was read.
+    /// Joins the fleet by writing the identity `pod#incarnation` into this pod's member Lease. The incarnation must
+    /// exceed those of the pod's earlier processes. The ShardMap may still name one, so it must have been read first.
     fn claim(&mut self, now: Moment, view: &View, out: &mut Out) {
         let leaves = view.draining && !view.stays;
         if matches!(view.stored_map, super::view::ObjectState::Unread) || leaves {
@@ -245,6 +238,8 @@ impl Register {
         self.write(now, out, Purpose::Claim, record);
     }
 
+    /// Renews this replica's member Lease when that is due, or at once if the Lease is outdated, damaged or has a
+    /// liveness challenge from another replica. Returns why the replica must give up its identity, if it must.
     fn renew(&mut self, now: Moment, view: &View, out: &mut Out) -> Option<Death> {
         let (asked, is_published) = match &self.stand {
             Stand::There(_, Some(stored)) => (
@@ -255,8 +250,8 @@ impl Register {
             ),
             Stand::There(_, None) | Stand::Unsure => (true, true),
             Stand::Absent => {
-                // It was deleted by hand, or because this holder had long been marked. Only a
-                // holder that has renewed of late can rule out the latter.
+                // The Lease was deleted by hand, or because this replica was declared dead long ago. Only a recent
+                // renewal rules out the latter.
                 let of_late = self
                     .renewed
                     .is_some_and(|renewed| now.since(renewed) < view.timing.lease);
@@ -276,6 +271,7 @@ impl Register {
         None
     }
 
+    /// Builds the content of this replica's member Lease. Writing it clears any liveness challenge.
     fn record(&self, now: Moment, view: &View, life: Life) -> MemberRecord {
         let me = &view.me;
         MemberRecord {
@@ -316,9 +312,8 @@ impl Register {
         out.ask(now, object, purpose, op);
     }
 
-    /// Handles the API server's answer to a request about this replica's own member Lease. If it returns a
-    /// [`Death`], others have declared this replica dead, or another process has replaced it. The caller must then
-    /// end all that the replica does under its identity `pod#incarnation`.
+    /// Handles the API server's answer to a request about this replica's own member Lease. Returns a [`Death`] if the
+    /// replica was declared dead or replaced. The caller must then stop everything under its present identity.
     pub(super) fn answered(
         &mut self,
         now: Moment,
@@ -328,7 +323,6 @@ impl Register {
         (chance, out): (&mut Chance, &mut Out),
     ) -> Option<Death> {
         let (purpose, sent) = asked;
-        // The answers to all other requests show how the Lease stands, and renew nothing.
         let reading = !matches!(purpose, Purpose::Claim | Purpose::Renew | Purpose::Goodbye);
         match answer {
             Answer::Done(stored) => {
@@ -359,6 +353,7 @@ impl Register {
         None
     }
 
+    /// Handles a failed request: the member Lease is read again after a backoff.
     fn unsure(&mut self, now: Moment, chance: &mut Chance) {
         self.stand = Stand::Unsure;
         self.backoff.failed(now, chance);
@@ -377,8 +372,7 @@ impl Register {
             self.end(out);
             return;
         }
-        // If this replica died as a holder while the write was under way, it wasn't a write of its
-        // present life.
+        // Another nonce (`claim`) means that this replica gave up its identity while the write was in flight.
         let current = matches!(
             &self.stand,
             Stand::There(_, Some(record)) if record.claim == self.claim

@@ -62,9 +62,8 @@ pub struct Me {
 /// the ShardMap it follows, and whether its workers may write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaStatus {
-    /// Identity under which the replica acts, such as `core-0#3`: the name of its pod, and the incarnation, a
-    /// number that rises when the pod restarts or was declared dead. `None`: the replica isn't a member of the
-    /// fleet at present.
+    /// Identity under which the replica acts, such as `core-0#3`: the name of its pod, and the incarnation, which rises
+    /// when the pod restarts or was declared dead. `None`: the replica isn't a member of the fleet at present.
     pub holder: Option<Holder>,
     /// Term in which the replica leads. `None`: it doesn't lead.
     pub term: Option<u64>,
@@ -94,13 +93,11 @@ pub struct Replica {
     assign: Assign,
     /// True if the ShardMap must be read: a watch showed something odd, or another replica has seen a newer one.
     ask_map: bool,
-    /// Time at which to read the ShardMap from the API server, because another replica has told of a newer version
-    /// ([`View::hinted`]). If the watch shows that version earlier, this isn't needed. `None`: no newer version is
-    /// expected.
+    /// Time at which to read the ShardMap, because another replica has told of a newer version ([`View::hinted`]),
+    /// unless the watch shows that version first. `None`: no newer version is expected.
     hint: Option<Moment>,
     map_backoff: Backoff,
-    /// Version of the stored ShardMap that this replica last reported as unusable, so that it reports each version
-    /// only once.
+    /// Version of the stored ShardMap that was last reported as unusable, so that each is reported only once.
     unfollowed: Option<u64>,
     /// Pods whose messages were ignored, and why: each pair is reported once.
     refused: BTreeSet<(PodName, MessageRejection)>,
@@ -153,7 +150,7 @@ impl Replica {
 
     /// Handles one input, such as a message or an answer of the API server. `now` must never fall.
     pub fn handle(&mut self, now: Moment, input: Input) {
-        // After a pause of the process, the gate shuts before anything acts on what came meanwhile.
+        // The process may have been paused, so its permission to write (the gate) is rechecked before any input.
         self.gate.step(now, self.register.renewed(), &mut self.out);
         match input {
             Input::Answer { request, answer } => {
@@ -203,21 +200,18 @@ impl Replica {
         self.run_due_work(now);
     }
 
-    /// Does everything that this replica has to do by now, such as renewing its Lease. A call when nothing is due
-    /// changes nothing.
+    /// Does everything that is due by now, such as renewing this replica's Lease. An early call changes nothing.
     pub fn handle_timeout(&mut self, now: Moment) {
         self.run_due_work(now);
     }
 
-    /// Returns the next action that the caller must carry out. After each input and each timeout, call this until
-    /// it returns `None`.
+    /// Returns the next action to carry out. After each input and each timeout, call this until it returns `None`.
     #[must_use]
     pub fn poll_action(&mut self) -> Option<Action> {
         self.out.poll()
     }
 
-    /// Returns when [`Replica::handle_timeout`] should be called next. Each input and each timeout can change that
-    /// time.
+    /// Returns when to call [`Replica::handle_timeout`] next. Each input and each timeout can change that time.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Moment> {
         self.out.wake()
@@ -234,7 +228,8 @@ impl Replica {
         }
     }
 
-    /// Lets every part of the replica do what is due now, such as renewing a Lease.
+    /// Steps each part of the replica in turn: its member Lease, the gate for writes, the drain, failure detection,
+    /// leader election, the leader's duties, and the work on its buckets (shards).
     fn run_due_work(&mut self, now: Moment) {
         self.out.clear_wake();
         if self.register.has_ended() {
@@ -245,7 +240,7 @@ impl Replica {
         let death = mapped.or_else(|| self.register.step(now, &self.view, &mut self.out));
         if let Some(death) = death {
             self.die(now, death);
-            // The next life begins at once; it has no death to tell of yet.
+            // The process rejoins at once under a new identity.
             let none = self.register.step(now, &self.view, &mut self.out);
             debug_assert!(none.is_none(), "a life that was never claimed can't end");
         }
@@ -273,7 +268,7 @@ impl Replica {
         self.elector.step(now, &self.view, &mut self.out);
         let leads = self.elector.term().is_some();
         for (bucket, before) in self.view.hand_edited_buckets() {
-            // A leader that has just begun may not know to whom the bucket was granted before.
+            // A new leader may not know the bucket's previous owner, so the edit is reported like a refused write.
             self.refusals.add(*bucket, before.epoch, &before.owner);
         }
         let leader = leads.then_some(&mut self.leader);
@@ -287,15 +282,17 @@ impl Replica {
         let released = self.owner.unacknowledged_version(now, &self.view);
         if released != self.view.released {
             self.view.released = released;
-            // The register runs again, and writes it into the Lease.
+            // Another pass writes the new value into the member Lease.
             self.out.wake_at(now);
         }
         if self.view.draining && self.owner.held() < held {
-            // The drain had its turn before this, and may have waited for this very bucket.
+            // The drain was stepped before this bucket was dropped, and may be waiting for it: run again.
             self.out.wake_at(now);
         }
     }
 
+    /// Steps the writer of the ShardMap. A leader sends itself no messages, so its own stopped buckets (shards) are
+    /// reported to the writer directly.
     fn lead(&mut self, now: Moment) {
         if let Some(me) = self
             .view
@@ -316,15 +313,14 @@ impl Replica {
             out: &mut self.out,
         };
         self.leader.step(now, context);
-        // It may have found that its term has to rise first.
+        // The writer may have asked for a higher term, which the elector must store in the leader Lease first.
         if self.elector.bumping() {
             self.elector.step(now, &self.view, &mut self.out);
         }
     }
 
-    /// Reads the ShardMap from the API server if this replica may have missed a newer version, for example because
-    /// another replica knows of one. It also does so if nothing has confirmed for 5 s (the interval at which the
-    /// replica renews its member Lease) that the known version is the current one.
+    /// Reads the ShardMap from the API server if this replica may have missed a newer version, or if nothing has
+    /// confirmed the known one for 5 s (the renewal interval of the member Lease).
     fn read_map(&mut self, now: Moment) {
         let wait = self.view.timing.renew_member;
         let due = self.gate.last_mapped().map_or(now, |last| last.after(wait));
@@ -381,6 +377,7 @@ impl Replica {
         }
     }
 
+    /// Records the API server's answer to a request, and routes it to the part of the replica that made the request.
     fn answered(&mut self, now: Moment, pending: &Pending, answer: &Answer) {
         let Pending {
             object,
@@ -427,6 +424,7 @@ impl Replica {
         }
     }
 
+    /// Handles the API server's answer to a request about the ShardMap: updates the view, then informs the leader.
     fn map_answered(&mut self, now: Moment, asked: (&Purpose, Moment), answer: &Answer) {
         let (purpose, sent) = asked;
         let comparison = match answer {
@@ -444,14 +442,14 @@ impl Replica {
             let version = spec.version;
             self.out.emit(Event::NotFollowed { version });
         }
-        // The question is still open.
+        // A failed request says nothing about the stored map, so the map is read again.
         self.ask_map |= matches!(answer, Answer::Unknown | Answer::Refused(_));
         match comparison {
             MapComparison::Newer | MapComparison::Same | MapComparison::Late => {
                 self.map_backoff.reset();
                 self.gate.mapped(sent);
             }
-            // The view is not confirmed: the map is read again, but not at every turn.
+            // Nothing confirms that the known map is current, so the next read waits for a backoff.
             MapComparison::Odd => self.map_backoff.failed(now, &mut self.chance),
         }
         let context = LeaderContext {

@@ -40,9 +40,8 @@ pub struct Ring {
 }
 
 impl Ring {
-    /// Works out in which order these pods are preferred as the owner of each bucket, by a hash of the bucket and
-    /// the pod's name, and by the pod's weight. In a tie, the pod that comes first in `seats` is preferred. Pods
-    /// beyond the 65,536th are never preferred.
+    /// Ranks the pods (`seats`) for each bucket by weighted rendezvous hashing. In a tie, the pod that comes first in
+    /// `seats` is preferred. Pods beyond the 65,536th are left out.
     #[must_use]
     pub fn new(buckets: u16, seats: Vec<Seat>) -> Self {
         let hashes: Vec<u64> = seats
@@ -94,8 +93,7 @@ impl Ring {
         apart.or_else(|| others.next()).map(|seat| &seat.pod)
     }
 
-    /// Returns all pods in the order in which they are preferred as the owner of a bucket. Each pod is given by its
-    /// index in `seats`, the list of all pods.
+    /// Returns the indexes in `seats` of all pods, in the order in which they are preferred as a bucket's owner.
     pub(super) fn places(&self, bucket: Bucket) -> &[u16] {
         let start = usize::from(bucket.0) * self.seats.len();
         let places = self.order.get(start..start + self.seats.len());
@@ -108,10 +106,8 @@ impl Ring {
     }
 }
 
-/// Score of a pod for a bucket: the pod with the smallest score is preferred as the bucket's owner. The score is
-/// `length` / `weight`: `length` is −log2(u), where u is a hash of the pod and the bucket, taken as a number
-/// between 0 and 1, and `weight` is the pod's weight. If two scores are equal, the pod with the larger `u` comes
-/// first.
+/// Score of a pod for a bucket; the smallest wins. It is `neg_log` / `weight`, where `neg_log` is −log2 of the `hash`
+/// of pod and bucket, taken as a number between 0 and 1. If two scores are equal, the larger `hash` wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Score {
     length: u64,
@@ -128,9 +124,7 @@ impl Score {
         }
     }
 
-    /// Creates a pod's score for a bucket, if all pods have the same weight. The hash `u` of pod and bucket is then
-    /// enough: the pod with the largest one is preferred as the bucket's owner. So the logarithm, which weights
-    /// need, isn't computed.
+    /// Creates a pod's score if all pods have the same weight. The largest hash then wins, so no logarithm is needed.
     const fn even(u: u64) -> Self {
         Self {
             length: 0,
@@ -142,8 +136,8 @@ impl Score {
 
 impl Ord for Score {
     fn cmp(&self, other: &Self) -> Ordering {
-        // A pod without weight is infinitely far away: it makes the other side 0, and its own side
-        // is never less.
+        // Compares `neg_log / weight` by cross-multiplying, so a weight of 0 counts as an infinite score. In a tie, the
+        // larger hash comes first.
         let mine = u128::from(self.length) * u128::from(other.weight);
         let theirs = u128::from(other.length) * u128::from(self.weight);
         mine.cmp(&theirs).then_with(|| other.u.cmp(&self.u))

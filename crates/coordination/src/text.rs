@@ -49,9 +49,8 @@ pub struct Malformed {
 /// moves of buckets must wait for a later version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Fitted {
-    /// Number of buckets that got a new epoch, the version of the ShardMap at which a bucket was assigned. The
-    /// ShardMap has a list of buckets for each epoch of an owner. If all the owner's buckets get the same new
-    /// epoch, these lists are merged into one, which saves space.
+    /// Number of buckets that got a new epoch. The ShardMap has a list of buckets for each epoch of an owner, so one
+    /// new epoch for all of them merges these lists, which saves space.
     pub merged: usize,
     /// Number of new moves of buckets that are left for a later version of the ShardMap. The present owners don't
     /// know of these moves yet.
@@ -113,7 +112,7 @@ fn members(text: &ShardMapText) -> Result<BTreeMap<PodName, Member>, Malformed> 
     for (n, entry) in text.members.iter().enumerate() {
         let at = |field: &str| format!("spec.members[{n}].{field}");
         let incarnation = number(&at("incarnation"), entry.incarnation)?;
-        // Name and incarnation together have to make a holder.
+        // Name and incarnation must form a valid identity `pod#incarnation`.
         let named = holder(&at("name"), &format!("{}#{incarnation}", entry.name))?;
         if !WEIGHT.contains(&entry.weight) {
             let (least, most) = (WEIGHT.start(), WEIGHT.end());
@@ -136,6 +135,7 @@ fn members(text: &ShardMapText) -> Result<BTreeMap<PodName, Member>, Malformed> 
     Ok(members)
 }
 
+/// Decodes the owner and the epoch (fencing token) of each bucket. No owner and no bucket may be listed twice.
 fn grants(text: &ShardMapText, version: u64) -> Result<BTreeMap<Bucket, Grant>, Malformed> {
     let mut owners = BTreeSet::new();
     let mut grants = BTreeMap::new();
@@ -161,6 +161,7 @@ fn grants(text: &ShardMapText, version: u64) -> Result<BTreeMap<Bucket, Grant>, 
     Ok(grants)
 }
 
+/// Decodes the pending moves of buckets (shards) between replicas, in a ShardMap of this `version`.
 fn moves(text: &ShardMapText, version: u64) -> Result<BTreeMap<Bucket, Move>, Malformed> {
     let mut moves = BTreeMap::new();
     for (n, entry) in text.moves.iter().enumerate() {
@@ -208,6 +209,7 @@ fn number(field: &str, number: i64) -> Result<u64, Malformed> {
     counted.ok_or_else(|| malformed(field, format!("{number} is not between 0 and 2^52 - 1")))
 }
 
+/// Parses an epoch, the version of the ShardMap at which a bucket was assigned. It can't exceed the map's `version`.
 fn epoch_of(field: &str, text: &str, version: u64) -> Result<Epoch, Malformed> {
     let plain = text == "0" || !text.starts_with(['0', '+']);
     let number = text.parse().ok().filter(|n| plain && *n <= MOST);
@@ -272,9 +274,8 @@ pub fn encode(map: &ShardMapSpec) -> ShardMapText {
     }
 }
 
-/// Groups the buckets that are to move, because the stored ShardMap has one entry for each group. The buckets of a
-/// group have the same present and next owner, and their moves began in the same version of the ShardMap and have
-/// come to the same stage: the owner was asked to stop work on them, or was also warned.
+/// Groups the moving buckets (shards) as the stored ShardMap lists them: by the version at which the move began, its
+/// stage, the present owner and the next owner.
 fn group_moves(map: &ShardMapSpec) -> BTreeMap<(u64, Stage, &Holder, &Holder), Buckets> {
     let mut groups: BTreeMap<_, Buckets> = BTreeMap::new();
     for (bucket, listed) in &map.moves {
@@ -344,9 +345,8 @@ pub fn fit(map: &mut ShardMapSpec) -> Fitted {
     fitted
 }
 
-/// Returns the replicas whose buckets have more than one epoch (the version of the ShardMap at which a bucket was
-/// assigned), beginning with the replica that has the most. Each epoch takes space in the ShardMap. Buckets that
-/// are to move don't count.
+/// Returns the owners whose buckets have several epochs (versions at which they were assigned), the one with the most
+/// first. Each epoch takes space in the ShardMap. Moving buckets don't count.
 fn by_epochs(map: &ShardMapSpec) -> Vec<Holder> {
     let mut epochs: BTreeMap<&Holder, BTreeSet<Epoch>> = BTreeMap::new();
     let kept = |(bucket, _): &(&Bucket, &Grant)| !map.moves.contains_key(bucket);
@@ -373,9 +373,8 @@ fn merge(map: &mut ShardMapSpec, owner: &Holder) -> usize {
     of_owner.map(|(_, grant)| grant.epoch = version).count()
 }
 
-/// Makes a ShardMap that is too large smaller: removes a group of buckets that were about to begin to move from the
-/// same pod to the same other one, and leaves their move for a later version. Returns whether it removed one. If
-/// the ShardMap has only one group of moving buckets, it stays, so that at least these go on.
+/// Shrinks an oversized ShardMap by leaving its last group of new moves of buckets for a later version, and returns
+/// whether it did. The only group is never removed, so that some buckets still move.
 fn postpone(map: &mut ShardMapSpec, fitted: &mut Fitted) -> bool {
     let version = map.version;
     let new = |(since, stage, ..): &(u64, Stage, &Holder, &Holder)| {

@@ -31,8 +31,7 @@ use base::Bucket;
 pub(super) enum Fate {
     /// The replica's member Lease says that it lives.
     Alive,
-    /// The replica's member Lease or the ShardMap says that it is dead. That is final: its pod can only come back
-    /// as a new replica, such as `core-0#4` after `core-0#3`.
+    /// The replica's member Lease or the ShardMap says that it is dead. Its pod can only return as a new incarnation.
     Dead,
     /// Nothing is known of the replica.
     Unknown,
@@ -43,8 +42,7 @@ pub(super) struct View {
     pub(super) me: Me,
     pub(super) timing: Timing,
     pub(super) protocol: Protocol,
-    /// Identity `pod#incarnation` under which this replica acts; the incarnation is a number that rises when the
-    /// pod restarts. `None`: the replica isn't a member of the fleet at present.
+    /// Identity `pod#incarnation` under which this replica acts. `None`: it isn't a member of the fleet at present.
     pub(super) holder: Option<Holder>,
     pub(super) ready: bool,
     pub(super) draining: bool,
@@ -58,9 +56,8 @@ pub(super) struct View {
     pub(super) highest: u64,
     /// Highest version of the ShardMap that another replica has told of in a message.
     pub(super) hinted: u64,
-    /// Usually 0. But if this replica has seen two different ShardMaps with the same version, such as 7, this is 8.
-    /// The replica then claims in its member Lease that it has seen version 8, which makes the leader write a newer
-    /// ShardMap in place of both.
+    /// Usually 0. After two different ShardMaps with the same version, such as 7, this is 8. The replica reports in its
+    /// member Lease that it has seen version 8, which makes the leader write a newer ShardMap in place of both.
     passed: u64,
     /// Highest term in the copies of a lost ShardMap that other replicas have sent to this one. The leader that
     /// recreates the ShardMap needs a higher term.
@@ -76,9 +73,8 @@ pub(super) struct View {
     /// Latest result of this replica's own attempts to reach each of the others.
     pub(super) links: BTreeMap<Holder, Link>,
     pub(super) contact: Contact,
-    /// Buckets whose entry in the ShardMap somebody has changed by hand, with the entry from before. A leader
-    /// raises a bucket's epoch whenever it changes the owner, and never lowers it, so another change must be a
-    /// manual one. Nobody starts work on these buckets until the leader has given them a new epoch.
+    /// Buckets whose entry in the ShardMap was edited by hand, with the previous entry. A leader never lowers an epoch,
+    /// or changes an owner without raising it. Nobody starts work on these buckets until they have a new epoch.
     pub(super) odd: BTreeMap<Bucket, Grant>,
     /// Usually 0. If this replica has stopped work on all buckets that it must give away, but can't tell the leader
     /// by messages, it is the version of the ShardMap that demands this. The member Lease then tells it.
@@ -94,8 +90,7 @@ pub(super) enum MapComparison {
     Newer,
     /// The received ShardMap is the one that this replica follows already.
     Same,
-    /// The API server's answer to a request for the ShardMap is ignored, because it may be outdated: this replica
-    /// sent the request before it saw its current ShardMap.
+    /// The answer is ignored, because this replica requested it before it saw its current ShardMap.
     Late,
     /// The received ShardMap is older than one seen before, differs from another one of the same version, can't be
     /// read, or is gone. This replica keeps its current one.
@@ -139,8 +134,7 @@ impl View {
         }
     }
 
-    /// Records the state of a member Lease or the leader Lease. `asked` is when that state was requested; `None`: a
-    /// watch shows it.
+    /// Records the state of a member Lease or the leader Lease, as requested at `sent_at` (`None`: from a watch).
     pub(super) fn observe(
         &mut self,
         now: Moment,
@@ -152,7 +146,7 @@ impl View {
             Object::Leader => {
                 let leader = self.leader.get_or_insert_with(|| Observed::new(now));
                 let changed = leader.observe(now, stored, asked, |record| match record {
-                    // As with maps: from there on there is no room for the next leader.
+                    // A term near the maximum leaves none for the next leader, so the Lease counts as unreadable.
                     Record::Leader(record) => Some(record.clone()).filter(|r| r.term < REACHABLE),
                     Record::Member(_) | Record::Map(_) | Record::Malformed(_) => None,
                 });
@@ -167,7 +161,7 @@ impl View {
                     .or_insert_with(|| Observed::new(now));
                 let before = member.record.as_ref().map(map_relevant_fields);
                 member.observe(now, stored, asked, |record| match record {
-                    // An incarnation near the end of numbers is an editor's: the pod takes another.
+                    // Only a manual edit sets an incarnation near the maximum. Such a Lease counts as unreadable.
                     Record::Member(record) => Some(record.clone()).filter(|record| {
                         record.holder.pod == *pod && record.holder.incarnation < REACHABLE
                     }),
@@ -190,17 +184,16 @@ impl View {
         self.changes += u64::from(changed);
     }
 
-    /// Records that the member Lease of a dead replica could not be deleted. The Lease then counts as if it had
-    /// just changed, so that this replica waits for the full usual time before it tries again.
+    /// Restarts the wait before a dead replica's member Lease is deleted, because an attempt has failed.
     pub(super) fn keep(&mut self, now: Moment, pod: &PodName) {
         if let Some(observed) = self.roster.get_mut(pod) {
             observed.changed = now;
         }
     }
 
-    /// Compares a ShardMap from the API server with the one that this replica follows, and follows the new one if
-    /// its version is higher than all that were seen. If a watch shows an older one or none, the watch may only be
-    /// late, so the caller must read the ShardMap to be sure.
+    /// Follows a received ShardMap if its version is higher than all seen so far, and returns how it compares.
+    /// `sent_at` is when it was requested; `None`: it comes from a watch. A watch may lag, so if it shows an older
+    /// ShardMap or none, the caller must read the ShardMap to be sure.
     pub(super) fn observe_map(
         &mut self,
         now: Moment,
@@ -232,8 +225,8 @@ impl View {
         }
         let Some(newer) = newer else {
             if asked.is_some() && version == Some(self.highest) {
-                // Two maps of one version. Who leads may follow the other, and wouldn't know: this
-                // replica's Lease tells that the version is passed, so that the map is made again.
+                // Two different maps have this version, and the leader may not know it. Reporting a higher version in
+                // this replica's Lease makes the leader recreate the map.
                 self.passed = self.highest + 1;
             }
             return MapComparison::Odd;
@@ -242,12 +235,12 @@ impl View {
         MapComparison::Newer
     }
 
-    /// Makes `spec` the ShardMap that this replica follows.
+    /// Makes `spec` the ShardMap that this replica works by, and drops the links to dead or replaced replicas.
     pub(super) fn follow(&mut self, now: Moment, spec: Arc<ShardMapSpec>) {
         self.highest = self.highest.max(spec.version);
         self.followed = now;
         for pod in spec.members.keys() {
-            // A member whose Lease was never seen: its clock begins here.
+            // If a member's Lease was never seen, its expiry timer starts now.
             self.roster
                 .entry(pod.clone())
                 .or_insert_with(|| Observed::new(now));
@@ -259,6 +252,7 @@ impl View {
                 && spec.state(holder) != Some(MemberState::Down)
         });
         if let Some(before) = &self.map {
+            // Detects manual edits: a leader never lowers a bucket's epoch, or changes its owner without raising it.
             let odd = |(bucket, grant): (&Bucket, &Grant)| {
                 let old = before.grants.get(bucket)?;
                 let slip = old.owner != grant.owner
@@ -273,8 +267,7 @@ impl View {
         self.map = Some(spec);
     }
 
-    /// Returns the buckets that the ShardMap gives to this replica only because somebody has edited it by hand,
-    /// each with its previous owner and the version at which that one got it (epoch).
+    /// Returns this replica's buckets whose entry in the ShardMap was edited by hand, each with the previous entry.
     pub(super) fn hand_edited_buckets(&self) -> impl Iterator<Item = (&Bucket, &Grant)> {
         self.odd.iter().filter(|(bucket, _)| {
             let grant = self.map.as_ref().and_then(|map| map.grants.get(bucket));
@@ -294,8 +287,7 @@ impl View {
             .is_none_or(|observed| observed.resource_version.is_none())
     }
 
-    /// Returns whether the replica `holder` hasn't joined the fleet yet: its pod has no member Lease, or one of an
-    /// earlier incarnation.
+    /// Returns whether `holder` hasn't joined the fleet: its pod has no member Lease, or one of an earlier incarnation.
     pub(super) fn is_unborn(&self, holder: &Holder) -> bool {
         self.record(&holder.pod).map_or_else(
             || self.has_no_lease(&holder.pod),
@@ -303,7 +295,7 @@ impl View {
         )
     }
 
-    /// Returns whether a replica lives, as far as this one knows.
+    /// Returns whether a replica lives, by the ShardMap and its member Lease. A later incarnation of its pod means no.
     pub(super) fn fate(&self, holder: &Holder) -> Fate {
         let mapped = self
             .map
@@ -381,9 +373,8 @@ impl View {
         self.ready && (!self.draining || (self.stays && self.heirs().next().is_none()))
     }
 
-    /// Returns how many other replicas may try to become the leader before this one, when the leadership with the
-    /// number `term` ends. A hash of this number and the pod's name gives the order (rendezvous hashing), so it
-    /// differs each time, and all replicas agree about it.
+    /// Returns how many replicas may try for the leader Lease before this one, when the leadership `term` ends. The
+    /// order is a hash of term and pod name, so all replicas agree on it, and it differs for each term.
     pub(super) fn rank(&self, term: u64) -> u32 {
         let mine = succession_key(term, &self.me.pod);
         let before = self
@@ -428,8 +419,7 @@ impl View {
         stored.max(followed).max(self.remembered)
     }
 
-    /// Returns the input for the assignment of buckets to pods, from a ShardMap. A bucket that is moving counts as
-    /// its next owner's.
+    /// Builds the input for assigning buckets to pods from a ShardMap. A moving bucket counts as its next owner's.
     pub(super) fn wanted(&self, map: &ShardMapSpec) -> Wanted {
         let candidates = map
             .holders()
@@ -473,8 +463,7 @@ impl View {
         wanted
     }
 
-    /// Returns every replica that a Lease or the ShardMap names as alive, except those of this replica's own pod.
-    /// Whether this replica itself was declared dead is checked elsewhere, by `Register`.
+    /// Returns every replica of another pod that a Lease or the ShardMap names as alive.
     pub(super) fn listed_holders(&self) -> BTreeSet<Holder> {
         let mapped = self.map.iter().flat_map(|map| map.holders());
         let alive = mapped
@@ -488,8 +477,7 @@ impl View {
     }
 }
 
-/// Returns the sort key for the order in which replicas may become the next leader after a leadership term. The
-/// replica with the greatest key comes first.
+/// Returns a pod's sort key in the order of successors to the leader of `term`. The greatest key comes first.
 fn succession_key(term: u64, pod: &PodName) -> (u64, &PodName) {
     let hash = pod.0.bytes().fold(mix_bits(term), |hash, byte| {
         mix_bits(hash ^ u64::from(byte)).wrapping_add(0x9e37_79b9_7f4a_7c15)

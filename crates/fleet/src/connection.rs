@@ -317,14 +317,16 @@ fn count_bytes(counter: &prometheus::IntCounter, frame: &Frame) {
 impl Peer for Net {
     type TalkStream = BoxStream<'static, Result<Frame, Status>>;
 
+    /// Accepts a stream from another replica: reads its frames in a new task, and returns the stream of outgoing ones.
     async fn talk(
         &self,
         request: Request<Streaming<Frame>>,
     ) -> Result<Response<Self::TalkStream>, Status> {
         let identity = request.extensions().get::<PeerIdentity>();
         let pod = identity.and_then(|identity| identity.pod.clone());
-        // A certificate that names no pod can't say whose words these are.
+        // The sender is identified by the pod in its certificate.
         let pod = pod.ok_or_else(|| Status::permission_denied("the certificate names no pod"))?;
+        // Two replicas share one connection, which the pod with the smaller name opens.
         if *pod >= *self.local_pod.0 {
             let detail = "the pod with the smaller name connects";
             self.refuse(&pod, Why::Uninvited, detail);

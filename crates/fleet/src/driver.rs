@@ -103,8 +103,8 @@ impl Orders {
         }
     }
 
-    /// Gives the gathered orders to the workers, unless `next`, the action that follows, is another order of their
-    /// kind. So orders of different kinds stay in sequence.
+    /// Passes each batch of orders to the workers, unless the `next` action would join that batch. So consecutive
+    /// orders of one kind make one call, and different kinds keep their sequence.
     fn flush(&mut self, work: &dyn Work, next: Option<&Action>) {
         if !self.own.is_empty() && !matches!(next, Some(Action::Own { .. })) {
             work.own(&std::mem::take(&mut self.own));
@@ -254,6 +254,7 @@ impl Driver {
         self.carry_out(actions, in_flight);
     }
 
+    /// Carries out the actions of the replica's state machine, in order. Orders to the workers are batched.
     fn carry_out(&mut self, actions: Vec<Action>, in_flight: &mut InFlight) {
         let mut orders = Orders::default();
         for action in actions {

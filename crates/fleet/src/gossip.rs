@@ -40,6 +40,7 @@ fn non_zero(number: usize) -> NonZeroUsize {
     NonZeroUsize::new(number).unwrap_or(NonZeroUsize::MIN)
 }
 
+/// Returns the settings for the SWIM gossip by which replicas detect that another one is silent.
 fn config() -> Config {
     let every = |frequency, members| {
         Some(PeriodicParams {
@@ -59,9 +60,9 @@ fn config() -> Config {
         // These two let a replica come back after a partition, from either side.
         notify_down_members: true,
         periodic_announce_to_down_members: every(ms(2_000), 1),
-        // Exchanges all that both sides know, which makes up for lost packets.
+        // Exchanges full member lists, which makes up for lost packets.
         periodic_announce: every(ms(30_000), 1),
-        // Carries updates alone, and is sent only while there are some.
+        // Sends only membership updates, and only while there are some.
         periodic_gossip: every(ms(300), 2),
     }
 }

@@ -39,7 +39,7 @@ impl Inbox {
         self.changed.notified().await;
     }
 
-    /// Takes all inputs that have come since the last call.
+    /// Takes all inputs that have come since the last call. Only the note that the process is terminating stays.
     pub(super) fn take(&self) -> Vec<Input> {
         let mut pending = self.pending.lock();
         let is_terminating = pending.is_terminating;
@@ -50,10 +50,11 @@ impl Inbox {
 }
 
 impl PendingInputs {
+    /// Merges an input into the pending ones. For each bucket (shard), only the newest report of each kind is kept.
     fn put(&mut self, input: Input) {
         match input {
             Input::Ready => self.is_ready = true,
-            // A process that was told to end does so, whatever an operator says meanwhile.
+            // `Drain` is SIGTERM, which an operator's drain (`Vacate`) or `Undrain` must not override.
             Input::Drain => {
                 self.is_terminating = true;
                 self.drain = Some(input);

@@ -274,10 +274,8 @@ fn reachable_admin_address(admin: Arc<str>, peer_address: &str) -> Arc<str> {
 }
 
 impl Handle {
-    /// Takes an input from this pod's workers (Ready: caches are filled, Released: work on a bucket has stopped,
-    /// Fenced: a write was refused, Load: measured loads) or about the pod's drain (Drain, Vacate, Undrain). It
-    /// never waits, and nothing is lost. Other inputs are ignored, because only watches, the API server and other
-    /// replicas can know them.
+    /// Queues an input from this pod's workers, or a request to start or cancel a drain. It never blocks or loses one.
+    /// Inputs that only watches, the API server or other replicas can give are ignored.
     pub fn input(&self, input: Input) {
         self.inbox.put(input);
     }

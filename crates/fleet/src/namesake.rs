@@ -26,7 +26,7 @@ use coordination::{
 /// Interval at which this process checks whether another one with the same name still accepts connections.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Number of claims that this process remembers. A claim is a random number that the process writes into its member
+/// Number of nonces that this process remembers. A nonce is a random number that the process writes into its member
 /// Lease when it joins the fleet, to recognize the Lease as its own. While it writes a new one, the Lease still
 /// shows the one before, so it must remember more than one.
 const MAX_CLAIMS: usize = 4;
@@ -105,7 +105,7 @@ impl NameGuard {
         self.namesake.subscribe()
     }
 
-    /// Records the state of the member Lease that belongs to this process's name, if it is among `members`.
+    /// Records the state of the member Lease for this process's Pod name, or that it isn't among `members`.
     pub(super) fn observe_leases<'r>(&self, mut members: impl Iterator<Item = &'r MemberRecord>) {
         let record = members.find(|record| record.holder.pod == self.me.pod);
         self.lease.send_if_modified(|stored| {
@@ -165,13 +165,13 @@ impl NameGuard {
             if wait_until_gone(&lease, stale_after, was_displaced).await {
                 objects.request(object, op).await
             } else {
-                // Nothing was sent: the replica reads the Lease again, and claims what is above it.
+                // Nothing was sent. A conflict makes the replica read the Lease again, and retry from there.
                 Answer::Conflict
             }
         })
     }
 
-    /// Returns the claim (a random number) that a request writes into this process's member Lease, if the process joins
+    /// Returns the random nonce (`claim`) that a request writes into this process's member Lease, if the process joins
     /// the fleet by this request.
     fn joining_claim(&self, object: &Object, op: &Op) -> Option<u64> {
         let (Op::Create(record) | Op::Replace { record, .. }) = op else {
@@ -179,7 +179,7 @@ impl NameGuard {
         };
         let is_own_lease = *object == Object::Member(self.me.pod.clone());
         match record {
-            // Every renewal has a number above 0.
+            // Only the write that joins the fleet has 0 renewals.
             Record::Member(record)
                 if is_own_lease && record.renewals == 0 && record.life == Life::Live =>
             {
@@ -196,7 +196,7 @@ impl NameGuard {
             record,
             is_writer_gone,
         } = lease.as_ref()?;
-        // This process listens at its own address: the process that was there before has ended.
+        // If the Lease has this process's own address, its writer must have ended and freed the port.
         let is_elsewhere = self.was_displaced || record.address != self.me.address;
         let is_alive = record.life == Life::Live
             && !is_writer_gone
@@ -209,6 +209,7 @@ impl NameGuard {
         })
     }
 
+    /// Publishes whether another process runs under this Pod name, and logs each change.
     fn publish(&self, namesake: Option<&Namesake>) {
         self.namesake.send_if_modified(|published| {
             if published.as_ref() == namesake {

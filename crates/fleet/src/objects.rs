@@ -98,6 +98,7 @@ fn answer_for(object: &Object, verb: Verb, outcome: Result<Bytes, Cause>) -> Ans
     }
 }
 
+/// Classifies a failed call to the API server. The answer is `Unknown` if the call may have taken effect.
 fn answer_for_failure(object: &Object, verb: Verb, cause: Cause) -> Answer {
     let text = cause.to_string();
     let Cause::Refused { code, reason, .. } = cause else {
@@ -108,7 +109,7 @@ fn answer_for_failure(object: &Object, verb: Verb, cause: Cause) -> Answer {
         (409, _) => Answer::Conflict,
         // For a create, 404 means that the namespace or the kind is missing: that is a refusal.
         (404, _) if verb != Verb::Create => Answer::Absent,
-        // A missing namespace is named in an answer of the API's own form.
+        // A 404 without a reason means that the CRD is missing: a missing namespace would give a reason.
         (404, "") if *object == Object::Map => {
             let why = explained("ShardMaps", Some(404));
             Answer::Refused(why.unwrap_or(text).into())

@@ -161,7 +161,7 @@ impl Peers {
         }
     }
 
-    /// Connects to another replica if that is this one's part: of two pods, the one with the smaller name connects.
+    /// Starts to connect to `pod` if this replica is the one to dial: of two pods, the one with the smaller name does.
     fn dial_if_needed(&mut self, pod: &PodName) {
         if *pod <= self.net.local_pod || self.hello.borrow().is_none() {
             return;
@@ -169,8 +169,7 @@ impl Peers {
         let Some(peer) = self.links.get_mut(pod) else {
             return;
         };
-        // An open connection is kept, even if the pod's Lease has another address now: its end will
-        // show.
+        // An open connection is kept even if the Lease has a new address. The new one is dialed once it closes.
         let dialed = peer.dialing.as_ref().map(|(address, _)| address);
         if peer.connection.is_some() || dialed == peer.address.as_ref() {
             return;
@@ -212,6 +211,8 @@ impl Peers {
         None
     }
 
+    /// Registers a new connection to another replica. Repeats this replica's greeting if its identity has changed since
+    /// the handshake.
     fn on_opened(&mut self, now: Moment, new: NewConnection) {
         if !self.links.contains_key(&new.pod) && self.links.len() >= MAX_PEERS {
             return;
@@ -232,6 +233,8 @@ impl Peers {
         self.update_link_gauge();
     }
 
+    /// Handles a frame from another replica, unless its connection was replaced. Returns a message for the
+    /// coordination.
     fn on_payload(
         &mut self,
         now: Moment,
@@ -371,8 +374,9 @@ impl Peer {
         self.connection.as_ref().map(|open| open.id) == Some(connection_id)
     }
 
-    /// Returns when to report this link to the coordination. It ignores reports while it takes the peer for dead,
-    /// perhaps wrongly, so they are repeated. `None`: the peer is reached, and the coordination has accepted that.
+    /// Returns when to report the state of the link to this peer to the coordination, which knows it as `accepted`. A
+    /// changed state is due now. Reports are then repeated, since the coordination ignores them while it takes the peer
+    /// for dead. `None`: the peer is reached, and the coordination knows that.
     fn next_report(
         &self,
         now: Moment,

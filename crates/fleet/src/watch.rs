@@ -108,6 +108,7 @@ impl Watch {
         stop.run_until_cancelled(self.watch_with_retries()).await;
     }
 
+    /// Lists and watches in a loop, with a backoff after failures, until the receiver of the events is gone.
     async fn watch_with_retries(self) {
         let mut known = BTreeSet::new();
         let mut resume_version: Option<String> = None;
@@ -142,6 +143,7 @@ impl Watch {
         }
     }
 
+    /// Counts and logs a broken watch. Only a new, lasting problem is logged above the debug level.
     fn log_interruption(&self, cause: &WatchError, backoff: Duration, trouble: &mut Trouble) {
         self.metrics.watches_broken.inc();
         let (error, watch) = (cause as &dyn std::error::Error, self.kind.log_name());
@@ -154,7 +156,7 @@ impl Watch {
             | WatchError::ReceiverGone => None,
         };
         let now = SystemClock.instant();
-        // A first interruption that heals by itself isn't worth a line.
+        // A first interruption is transient, unless its status code has a known cause, such as a missing CRD.
         let is_transient = backoff == MIN_BACKOFF && explained(self.kind.plural(), code).is_none();
         if is_transient || !trouble.is_news(code, now) {
             debug!(error, watch, "watch interrupted");

@@ -74,6 +74,7 @@ pub(super) fn encode_leader(record: &LeaderRecord, duration: Seconds) -> Value {
     lease_json(annotations, spec)
 }
 
+/// Encodes the Lease by which a replica shows that it lives. With `is_pod_owned`, it is deleted with its Pod.
 pub(super) fn encode_member(record: &MemberRecord, duration: Seconds, is_pod_owned: bool) -> Value {
     let mut annotations = Map::new();
     let mut annotation =
@@ -104,8 +105,8 @@ pub(super) fn encode_member(record: &MemberRecord, duration: Seconds, is_pod_own
         "renewTime": micro_time(record.renewed),
     });
     let mut value = lease_json(annotations, spec);
-    // Where a holder is marked after its Lease was deleted, the UID of its Pod isn't known, and the
-    // API server refuses an owner without one.
+    // The Pod's UID is unknown if a replica was declared dead after its Lease was deleted. The API server refuses an
+    // owner reference without a UID.
     let is_pod_owned = is_pod_owned && !record.pod_uid.is_empty();
     if is_pod_owned && let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut)
     {
@@ -140,7 +141,7 @@ const fn life_name(life: Life) -> &'static str {
 /// Formats a time as a `MicroTime` of Kubernetes. Times in Leases count from the Unix epoch.
 fn micro_time(moment: Moment) -> String {
     let micros = i64::try_from(moment.0).unwrap_or(i64::MAX);
-    // Beyond the year 9999 there is no text; nothing is compared with it.
+    // Times beyond the year 9999 can't be formatted. Clamping is safe, because the time is only shown to people.
     jiff::Timestamp::from_microsecond(micros).map_or_else(
         |_| "9999-12-31T23:59:59.999999Z".to_owned(),
         |time| time.strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string(),
@@ -149,6 +150,8 @@ fn micro_time(moment: Moment) -> String {
 
 // === reading ===
 
+/// Decodes the leader Lease. The term (number of the leadership) is in `leaseTransitions`, or in an annotation if it
+/// exceeds 32 bits.
 pub(super) fn decode_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
     let lease = Lease(value);
     let transitions = lease.spec("leaseTransitions").and_then(Value::as_u64);
@@ -212,7 +215,7 @@ pub(super) fn decode_member(value: &Value, pod: &PodName) -> Result<MemberRecord
         ready: lease.parsed(key::READY, "must be true or false")?,
         draining: lease.parsed(key::DRAINING, "must be true or false")?,
         seen: lease.number(key::SEEN)?,
-        // Builds that remember no terms don't write it.
+        // Older builds don't write this annotation.
         term: lease.number_or_0(key::TERM)?,
         released: lease.number_or_0(key::RELEASED)?,
         renewals: lease.number(key::RENEWALS)?,

@@ -64,7 +64,7 @@ impl Malformed {
     fn wrong(field: &'static str, found: &str, expected: &'static str) -> Self {
         Self::Wrong {
             field,
-            // Enough to recognise it by; an edited object may hold a megabyte.
+            // The value is truncated, because an edited object may hold a megabyte.
             found: found.chars().take(100).collect(),
             expected,
         }

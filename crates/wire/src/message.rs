@@ -194,6 +194,7 @@ pub fn decode(message: proto::Message, hello: &Hello) -> Result<Message, Malform
     })
 }
 
+/// Checks that a version or an epoch is below 2^52, so that JSON numbers hold it exactly.
 fn check_range(number: u64) -> Result<u64, Malformed> {
     if number > MOST {
         return Err(Malformed("a number is not below 2^52"));
@@ -245,6 +246,7 @@ fn encode_map(map: &ShardMapSpec) -> Vec<u8> {
     serde_json::to_vec(&text::encode(map)).unwrap_or_default()
 }
 
+/// Decodes a ShardMap from the JSON in a message. Empty bytes mean that the sender has none.
 fn decode_map(bytes: &[u8]) -> Result<Option<Arc<ShardMapSpec>>, Malformed> {
     if bytes.is_empty() {
         return Ok(None);

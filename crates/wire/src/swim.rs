@@ -19,7 +19,7 @@ use coordination::names::{Holder, PodName};
 /// fields of later builds.
 const MAX_PART_BYTES: usize = 2 * 1024;
 
-/// Identity of a replica in the gossip protocol SWIM: `pod#incarnation`, and a number (`life`). The number rises
+/// Identity of a replica in the gossip protocol SWIM: `pod#incarnation`, and a number (`rejoins`). The number rises
 /// each time that the replica comes back after others had taken it for silent.
 #[derive(Clone)]
 pub struct Identity {
@@ -111,6 +111,8 @@ impl foca::Identity for Identity {
         self.holder.pod.clone()
     }
 
+    /// Returns whether this gossip identity is newer than another one of the same pod: it is from a later process
+    /// (incarnation), or the same process has rejoined the gossip more often.
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
         let rank = |identity: &Self| (identity.holder.incarnation, identity.life);
         rank(self) > rank(adversary)
@@ -143,6 +145,7 @@ impl foca::Codec<Identity> for Codec {
         write_part(&wire, buffer)
     }
 
+    /// Decodes the header of a gossip packet. SWIM's incarnation number is called `refutations` on the wire.
     fn decode_header(&mut self, buffer: impl Buf) -> Result<Header<Identity>, Malformed> {
         let wire: proto::Header = read_part(buffer)?;
         let kind = wire.kind();
@@ -218,10 +221,13 @@ fn read_part<T: prost::Message + Default>(mut buffer: impl Buf) -> Result<T, Mal
     T::decode(part).map_err(|_wire| Malformed("a part can't be read"))
 }
 
+/// Decodes SWIM's incarnation number, which rises each time that a member refutes a suspicion that it is dead.
 fn decode_refutations(number: u32) -> Result<foca::Incarnation, Malformed> {
     foca::Incarnation::try_from(number).map_err(|_big| Malformed("too many refutations"))
 }
 
+/// Splits a gossip message into its wire fields: its kind, its probe number (0: none), and the third replica that an
+/// indirect probe involves.
 fn split_message(message: &Message<Identity>) -> (Kind, u8, Option<&Identity>) {
     match message {
         Message::Ping(probe) => (Kind::Ping, *probe, None),
@@ -250,6 +256,7 @@ fn split_message(message: &Message<Identity>) -> (Kind, u8, Option<&Identity>) {
     }
 }
 
+/// Builds a gossip message from its wire fields. `subject` encodes the third replica of an indirect probe.
 fn join_message(
     kind: Kind,
     probe_number: u8,

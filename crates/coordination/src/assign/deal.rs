@@ -18,7 +18,7 @@ pub(super) struct Deal<'a> {
     buckets: Vec<Item<'a>>,
     /// Sum of the costs of all `buckets`. The cost of a bucket is its load, or 1 if it has none.
     total: u64,
-    /// Sum of the weights of all pods that may own buckets. A pod's fair share is `total` × its weight / this.
+    /// Sum of the weights of all pods that may own buckets. A pod's fair share is `total_cost` × its weight / this.
     all_weight: u64,
     /// Load that a pod may always have above its fair share. Its limit is the fair share plus this number, or 110 %
     /// of the fair share if that is more.
@@ -47,15 +47,14 @@ struct LoadTable {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Relief {
     preference: Preference,
-    /// The bucket's index in `Deal::buckets`.
+    /// The bucket's index in `Assigner::buckets`.
     index: usize,
     to: SlotId,
     cost: u64,
 }
 
-/// Pods that may take a bucket with a certain `cost` from one overloaded pod; the cost is the bucket's load, or 1
-/// if it has none. All buckets of that pod with the same cost can go to the same pods, so these are found only once
-/// for them.
+/// Pods that may take a bucket with a certain `cost` from one overloaded pod. They are the same for all of that pod's
+/// buckets with this cost, so they are found only once.
 #[derive(Debug)]
 struct MoveCandidates {
     cost: u64,
@@ -75,6 +74,8 @@ struct Preference {
 }
 
 impl<'a> Deal<'a> {
+    /// Starts an assignment of buckets (shards) to pods, in which each bucket stays with its `current` owner if that
+    /// pod is still eligible. `slack` is the load that a pod may always have above its fair share.
     pub(super) fn new(
         slots: &'a Slots<'a>,
         mut costs: Vec<(Bucket, u64)>,
@@ -87,7 +88,7 @@ impl<'a> Deal<'a> {
             held: slots.zeros(),
             bound: bounds(slots, None, total, slack),
         };
-        // Buckets stay with their owners where they can.
+        // Looks up a bucket's owner, and adds the bucket's cost to that pod's load.
         let keep = |(bucket, cost)| {
             let holder = current.get(&bucket);
             let owner = holder.and_then(|holder| slots.slot(holder));
@@ -149,6 +150,7 @@ impl<'a> Deal<'a> {
     fn best_move(&self, from: SlotId, gain_percent: u32) -> Option<Relief> {
         let (held, bound) = (self.books.held.get(from), self.books.bound.get(from));
         let excess = held.checked_sub(bound).filter(|excess| *excess > 0)?;
+        // `buckets` is sorted by falling cost.
         let beyond = self.buckets.partition_point(|item| item.cost > excess);
         let falling = (beyond..self.buckets.len()).chain((0..beyond).rev());
         let mut best: Option<Relief> = None;
@@ -221,7 +223,7 @@ impl<'a> Deal<'a> {
                 held: self.books.held.clone(),
                 bound: bounds(self.slots, Some(owner), self.total, self.slack),
             };
-            // The missing owner counts as full: `best` picks it only where there is nobody else.
+            // The missing owner counts as full, so `best_pod` picks it only if there is no other pod.
             books.held.set(owner, u64::MAX);
             let zone = self.slots.zone(owner);
             for item in self.buckets.iter().filter(|item| item.owner == Some(owner)) {
@@ -276,9 +278,8 @@ fn best(
     choices.min_by_key(key).map(|(_, to)| to)
 }
 
-/// Returns how well the pod `to` suits as the owner of a bucket; the smallest result is the best. Pods with a newer
-/// build come first, then pods outside `zone`, where the bucket's present or former owner runs, because that whole
-/// zone may fail. Among equals, `place` decides: the pod's place in the order of the consistent-hash ring.
+/// Returns the sort key of the pod `to` as a bucket's owner; the smallest is the best. A newer build counts first, then
+/// being outside the previous owner's `zone`, which may fail as a whole, then the pod's rank on the hash ring.
 fn preference(slots: &Slots<'_>, zone: Option<&str>, place: usize, to: SlotId) -> Preference {
     Preference {
         build: slots.build(to),

@@ -37,6 +37,7 @@ pub(super) struct Slots<'a> {
 const MOST_WEIGHT: u32 = 1_000_000;
 
 impl<'a> Slots<'a> {
+    /// Numbers the pods that may own buckets (shards), ranks their builds from the newest, and builds their hash ring.
     pub(super) fn new(wanted: &'a Wanted) -> Self {
         let may = || {
             wanted
@@ -119,8 +120,7 @@ impl<'a> Slots<'a> {
         self.slots.get(id.0).map(|slot| &*slot.candidate.zone)
     }
 
-    /// Creates a table with one number for each pod that may own buckets, for example to add up the load of each
-    /// pod. All numbers are 0 at first.
+    /// Creates a table with a 0 for each pod that may own buckets, for example to add up their loads.
     pub(super) fn zeros(&self) -> PerSlot {
         PerSlot(vec![0; self.slots.len()])
     }

@@ -17,12 +17,10 @@ enum Why {
     Released,
     /// The leader Lease names an earlier identity of this very pod, from before it restarted or was declared dead.
     Own,
-    /// The leader is dead, was restarted, or has left the fleet. That is known from its member Lease, by which each
-    /// replica shows that it lives, or from the ShardMap, which lists the replicas with their states.
+    /// The leader's member Lease or the ShardMap shows that the leader is dead, was restarted, or has left.
     Dead,
-    /// The leader Lease names a replica `pod#incarnation` that has never joined the fleet: the pod has no member
-    /// Lease, or one with a lower incarnation, the number that rises when the pod restarts. Only a manual edit can
-    /// cause that.
+    /// The leader Lease names a replica that has never joined the fleet: its pod has no member Lease, or one with a
+    /// lower incarnation. Only a manual edit can cause that.
     Nobody,
     /// The leader Lease has expired: it was unchanged for a whole Lease duration.
     Stale,
@@ -40,9 +38,8 @@ pub(super) struct Opening {
 }
 
 impl Opening {
-    /// Returns the reason why the leader Lease is free for another replica to take, and since when. `before` is the
-    /// previous result: if its reason still applies, its time is kept. `None`: the Lease isn't free, or that isn't
-    /// known yet.
+    /// Returns why the leader Lease is free to take, and since when. `before` is the previous result: if its reason
+    /// still applies, its time is kept. `None`: the Lease isn't free, or that isn't known yet.
     pub(super) fn found(now: Moment, view: &View, before: Option<&Self>) -> Option<Self> {
         let observed = view.leader.as_ref()?;
         let (why, from) = match &observed.record {
@@ -87,13 +84,14 @@ impl Opening {
         view.contact.due(now, observed.changed, view.timing.lease)
     }
 
-    /// Returns when it is this replica's turn to take the free leader Lease.
+    /// Returns when this replica may try to acquire the free leader Lease. Candidates are staggered by rank, so that
+    /// they don't collide. A replica with a prior claim (the last leader, or its chosen successor) needn't wait.
     pub(super) fn turn(&self, view: &View) -> Moment {
         let timing = &view.timing;
         let record = view.leader.as_ref().and_then(|l| l.record.as_ref());
         let term = record.map_or(0, |record| record.term);
         let steps = if planted!(view.protocol, TakeByPatch) {
-            // As `kube-leader-election` does it: everybody at once.
+            // Planted bug for tests: all candidates try at once.
             Duration::ZERO
         } else {
             timing.step * view.rank(term)
@@ -115,9 +113,8 @@ impl Opening {
                     None => steps,
                 }
             }
-            // A leader claims its incarnation before it leads, so its member Lease exists and is
-            // perhaps only seen late. It has as much time to show up as a challenged holder has to
-            // answer.
+            // A real leader has a member Lease, which the watch may show late. It gets as long to appear as a replica
+            // gets to answer a liveness challenge.
             Why::Nobody => timing.challenge + steps,
             Why::Dead | Why::Stale => steps,
         };

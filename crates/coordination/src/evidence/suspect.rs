@@ -36,12 +36,10 @@ pub(super) enum Verdict {
 /// Question whether a replica lives, which was written into its member Lease and isn't answered yet.
 #[derive(Clone, Debug)]
 struct OpenChallenge {
-    /// `resourceVersion` that the suspected replica's member Lease got when a question was written into it: does
-    /// this replica still live? The replica answers by renewing the Lease, which changes the version. So as long as
-    /// the Lease has this version, there is no answer.
+    /// `resourceVersion` that the suspect's member Lease got when the challenge was written into it. The suspect
+    /// answers by renewing the Lease, so there is no answer as long as the Lease has this version.
     at: ResourceVersion,
-    /// When this replica learned that the API server has stored the question in the suspected replica's member
-    /// Lease. The time that the suspected replica has to answer begins here.
+    /// When this replica learned that the challenge is stored. The suspect's time to answer begins here.
     since: Moment,
 }
 
@@ -51,13 +49,11 @@ pub(super) struct Suspect {
     /// This replica's own link to the suspect, and when it was last reported. `None`: nothing was reported.
     mine: Option<(Link, Moment)>,
     votes: BTreeMap<Holder, (Link, Moment)>,
-    /// Since when this replica itself can't reach the suspect. `None`: no attempt has failed since the last
-    /// success.
+    /// Since when this replica can't reach the suspect. `None`: no attempt has failed since the last success.
     begun: Option<Moment>,
     open_challenge: Option<OpenChallenge>,
-    /// After a replica that seemed to be dead has answered that it lives, it isn't asked again for a while. This is
-    /// the length of the next such pause, which doubles each time up to a limit, and the end of the present one.
-    /// `None`: the replica never had to answer.
+    /// Pause in challenges after the suspect has answered one: the length of the next pause, which doubles up to a
+    /// limit, and the end of the present one. `None`: the suspect never had to answer.
     calm: Option<(Duration, Moment)>,
     /// True if this replica must read the suspect's member Lease before it does anything else about the suspect. That
     /// is so if its write to the Lease failed or got no answer, or if somebody else had changed the Lease before.
@@ -71,9 +67,8 @@ pub(super) struct Suspect {
     unreachable: bool,
 }
 
-/// The leader moves buckets away from a replica that others have reported as unreachable for half a minute without
-/// a gap. For this purpose, each report is valid for this many times as long as usual (3 s instead of 1 s). Reports
-/// come about twice a second, so a lost one makes no gap.
+/// Factor by which votes stay valid for longer (3 s instead of 1 s) when the leader decides whether a replica has been
+/// unreachable for 30 s without a gap. Votes come about twice a second, so a lost one makes no gap.
 const LENIENT: u32 = 3;
 
 impl Suspect {
@@ -104,8 +99,7 @@ impl Suspect {
         self.retry.as_ref()?.waits(now)
     }
 
-    /// Records that the API server has answered a request about the member Lease of the suspect, a replica that may
-    /// be dead. The state of the Lease is then known, and the pause after an earlier failed request ends.
+    /// Records that the API server has answered a request about the suspect's member Lease, which ends any backoff.
     pub(super) fn request_answered(&mut self) {
         self.unsure = false;
         self.retry = None;
@@ -121,6 +115,7 @@ impl Suspect {
         self.begun = None;
     }
 
+    /// Handles a failed request about the suspect's member Lease: the Lease is read again after a backoff.
     pub(super) fn failed(&mut self, now: Moment, timing: &Timing, chance: &mut Chance) {
         self.unsure = true;
         self.open_challenge = None;
@@ -129,9 +124,7 @@ impl Suspect {
             .failed(now, chance);
     }
 
-    /// Records that the API server has stored a question to the suspect in its member Lease: does it still live?
-    /// The time for the answer begins now. But if the API server took too long to store the question (from `sent`
-    /// to `now`), the answer may be as slow, so the question doesn't count and is written again.
+    /// Starts the suspect's time to answer a liveness challenge, which the API server has now stored in its Lease.
     pub(super) fn challenged(
         &mut self,
         sent: Moment,
@@ -140,14 +133,12 @@ impl Suspect {
         at: ResourceVersion,
     ) {
         self.request_answered();
-        // Behind a slow API server an answer may be slow as well, so the challenge is written
-        // again.
+        // If the API server is slow, the answer may be slow too, so this challenge doesn't count and is repeated.
         let fast = now.since(sent) <= timing.slow;
         self.open_challenge = fast.then_some(OpenChallenge { at, since: now });
     }
 
-    /// Returns what the replica `voter` last reported about its attempts to reach the suspect. `None`: it has
-    /// reported nothing, or its report is older than `most`.
+    /// Returns whether `voter` last reached the suspect. `None`: it has no vote, or one older than `max_age`.
     fn latest_vote(
         &self,
         view: &View,
@@ -163,9 +154,8 @@ impl Suspect {
         (now.since(at) <= most).then_some(link)
     }
 
-    /// Returns what to do next about `holder`, a replica that may be dead. From the moment `turn` on, this replica
-    /// may declare it dead because it can't be reached or doesn't answer. Before that, it may do so only if the
-    /// member Lease of `holder` has expired.
+    /// Returns what to do next about `holder`, a replica that may be dead. An expired member Lease is always enough to
+    /// declare it dead (`Mark`). Refused connections or an unanswered challenge count only from `not_before` on.
     pub(super) fn verdict(
         &mut self,
         now: Moment,
@@ -185,9 +175,8 @@ impl Suspect {
             let record = observed.record.as_ref();
             record.map(|record| record.renewed.after(view.timing.lease))
         } else {
-            // Where its Lease is missing, a shorter wait is enough: a holder that lives puts a
-            // deleted Lease back as fast as it would answer a challenge, and a member that an
-            // editor invented never had one.
+            // A missing Lease needs only a short wait: a live replica recreates it as fast as it answers a challenge,
+            // and a member that was added to the ShardMap by hand never had one.
             let absent = observed.resource_version.is_none() && !view.reaches(holder);
             let wait = if absent {
                 view.timing.challenge
@@ -210,8 +199,8 @@ impl Suspect {
         }
         let mapped = view.map.as_ref().and_then(|map| map.state(holder));
         if mapped.is_none() && view.leading() != Some(holder) {
-            // It has nothing that another could take, and under a lasting partition it would be
-            // declared dead again and again.
+            // The replica has no buckets and doesn't lead, so its death would free nothing. Under a lasting partition
+            // it would be declared dead again and again.
             return later;
         }
         if now < turn {
@@ -232,9 +221,8 @@ impl Suspect {
         }
     }
 
-    /// Returns whether to read the member Lease of the leader `holder` from the API server, because the watch shows
-    /// no such Lease. A leader without a member Lease is declared dead. The watch may only be late, though, so the
-    /// Lease is read once before that.
+    /// Returns true, once, if `holder` is the leader and the watch shows no member Lease for it. Such a leader is
+    /// declared dead, but the watch may only lag, so the Lease is first read from the API server.
     fn must_read_leader_lease(&mut self, view: &View, holder: &Holder) -> bool {
         let missed = view.leading() == Some(holder) && view.is_unborn(holder);
         let before = std::mem::replace(&mut self.sought, missed);
@@ -249,15 +237,14 @@ impl Suspect {
             })
     }
 
-    /// Returns the next step in asking the suspect whether it lives: to write the question into its Lease, to wait
-    /// for the answer, or to act on the result.
+    /// Returns the next step of a liveness challenge, a note in the suspect's Lease that it must clear by a renewal: to
+    /// write the challenge, to wait for the answer, or to act on the result.
     fn ask(&mut self, now: Moment, view: &View, holder: &Holder) -> Verdict {
         let Some(observed) = view.roster.get(&holder.pod) else {
             return Verdict::Nothing;
         };
         let (Some(record), Some(at)) = (&observed.record, &observed.resource_version) else {
-            // There is no Lease to write a challenge into: it is declared dead once it is missing
-            // for long enough.
+            // Without a Lease there is no challenge. The suspect is declared dead if the Lease stays missing.
             return Verdict::Nothing;
         };
         if record.holder != *holder || record.life != Life::Live {
@@ -266,7 +253,7 @@ impl Suspect {
         if let Some(open_challenge) = &self.open_challenge {
             let since = view.contact.since(now);
             if since.is_none_or(|since| since > open_challenge.since) {
-                // Out of contact meanwhile: the answer may have been missed.
+                // Contact with the API server was lost meanwhile, so the answer may have been missed.
                 self.open_challenge = None;
                 return Verdict::Read;
             }
@@ -308,15 +295,15 @@ impl Suspect {
         Verdict::Challenge
     }
 
-    /// Records that the suspect has answered: it lives. It isn't asked again for a while, which is longer each
-    /// time.
+    /// Pauses challenges to the suspect, which has just answered one. The pause doubles each time, up to a limit.
     fn clear_suspicion(&mut self, now: Moment, timing: &Timing) {
         let pause = self.calm.map_or(timing.rechallenge, |(pause, _)| pause);
         let next = (pause * 2).min(timing.rechallenge_most);
         self.calm = Some((next, now.after(pause)));
     }
 
-    /// Updates whether the suspect counts as unreachable, while this replica leads.
+    /// Updates whether the suspect counts as unreachable: a majority has failed to reach it for `timing.unreachable`.
+    /// Only the leader decides this; `leader_since` is `None` on other replicas.
     pub(super) fn reach(
         &mut self,
         now: Moment,
@@ -343,8 +330,7 @@ impl Suspect {
             }
         } else {
             self.cut = None;
-            // A new leader has not heard yet from those who can't reach the holder: so it believes
-            // the map for a while.
+            // A new leader has no votes yet, so it keeps the state from the ShardMap until they can have arrived.
             let unheard = leads.after(lenient);
             self.unreachable = mapped == Some(MemberState::Unreachable) && now < unheard;
             if self.unreachable {

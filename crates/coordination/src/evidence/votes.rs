@@ -19,8 +19,8 @@ pub(super) const fn majority(all: usize) -> usize {
     all / 2 + 1
 }
 
-/// Returns whether a majority of all voters find that a suspected replica refuses connections. Suspected replicas
-/// count as voters, too. `refused` returns whether one voter finds it.
+/// Returns whether a majority of all voters, suspects included, report that a suspect refuses their connections.
+/// `refused` returns whether one voter reports that.
 pub(super) fn majority_is_refused(view: &View, refused: impl Fn(&Holder) -> bool) -> bool {
     let Some(map) = &view.map else {
         return false;

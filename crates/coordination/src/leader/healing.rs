@@ -37,8 +37,7 @@ pub(super) struct Healing {
     number: u64,
     until: Moment,
     highest: u64,
-    /// Highest term in the copies of the lost ShardMap that other replicas have sent. The term is the number of the
-    /// leadership under which a ShardMap was written.
+    /// Highest term (number of a leadership) in the copies of the lost ShardMap that other replicas have sent.
     term: u64,
     newest: Option<Arc<ShardMapSpec>>,
 }
@@ -68,9 +67,8 @@ impl Healing {
         (now < self.until).then_some(self.until)
     }
 
-    /// Records an answer to this leader's question what is still known of the lost ShardMap. Another replica's
-    /// answer repeats the `number` of the question, so that late answers to an earlier question can be ignored.
-    /// `None`: the answer came from a gateway's journal or an Ingestor's status, and has no number.
+    /// Records an answer to the leader's query about the lost ShardMap, keeping the highest version and term and the
+    /// newest copy. Answers to an earlier query are ignored. Journals and statuses answer without a `query_id`.
     pub(super) fn remembered(
         &mut self,
         number: Option<u64>,
@@ -102,8 +100,8 @@ impl Healing {
         self.term
     }
 
-    /// Returns a draft of the recreated ShardMap. It has the owners of the newest copy that any replica has sent,
-    /// and a new epoch for each bucket. From this draft, the leader works out the version that it writes.
+    /// Returns a draft of the recreated ShardMap, with the owners of the newest known copy and new epochs (fencing
+    /// tokens). Its version leaps past all known ones, by a random amount so that two leaders hardly ever collide.
     pub(super) fn map(&self, view: &View, chance: &mut Chance) -> Option<ShardMapSpec> {
         let leader = view.holder.clone()?;
         // This replica may have seen a newer map itself since it asked.

@@ -43,7 +43,8 @@ pub(super) struct Moves {
 }
 
 impl Moves {
-    /// Updates the tracked moves of buckets to those that the ShardMap `map` lists.
+    /// Syncs the tracked moves of buckets (shards) with those in the ShardMap. A new move or stage gets a new deadline.
+    /// An owner's report that it has stopped is kept, even if it arrived before the move was known.
     pub(super) fn track(&mut self, now: Moment, map: &ShardMapSpec, timing: &Timing) {
         self.tracks
             .retain(|bucket, _| map.moves.contains_key(bucket));
@@ -75,8 +76,8 @@ impl Moves {
         }
     }
 
-    /// Records that the replica `from` has stopped work on a bucket that is to move, and returns whether that is
-    /// news.
+    /// Records that the replica `from` has stopped work on a bucket (shard) that is to move, and returns whether that
+    /// is new. A report that matches no known move is kept for later.
     pub(super) fn acknowledged(
         &mut self,
         now: Moment,
@@ -94,9 +95,8 @@ impl Moves {
         news
     }
 
-    /// Reads from the member Leases which replicas have stopped work on all buckets that they must give away, and
-    /// returns the number of buckets for which this leader didn't know it yet. A replica notes this in its Lease if
-    /// its messages to the leader don't arrive. The note must name the present version of the ShardMap, since
+    /// Records the acknowledgements that owners of moving buckets (shards) write into their member Leases when messages
+    /// don't reach the leader, and returns how many are new. Only those for the ShardMap's present version count, since
     /// another version may list other moves.
     pub(super) fn read<'a>(
         &mut self,
@@ -162,9 +162,8 @@ impl Moves {
     }
 }
 
-/// Returns whether a report of the replica `from`, that it has stopped work on a bucket, belongs to the bucket's
-/// present move `of`. The report names the `version` of the ShardMap that the replica followed. If the move began
-/// in a later one, the replica may have worked on the bucket again since, so the report doesn't count.
+/// Returns whether the report of `from`, that it had stopped work on a bucket at the ShardMap's `version`, applies to
+/// the move `mv`. A report from before the move began doesn't: the replica may have resumed work since.
 fn fits(of: &Move, from: &Holder, version: u64) -> bool {
     of.from == *from && version >= of.since
 }

@@ -45,6 +45,7 @@ impl Plan<'_> {
             ..map.clone()
         };
         let fenced = self.fenced(map, &mut events);
+        // The new version is also the epoch (fencing token) of reassigned buckets, so it must exceed stored epochs.
         let floor = fenced.iter().map(|(_, epoch)| epoch.0);
         let version = floor.fold(map.version, u64::max) + 1;
         self.members(&mut next);
@@ -74,9 +75,8 @@ impl Plan<'_> {
         (Some(next), events)
     }
 
-    /// Returns the buckets that need a new epoch, the number that the owner adds to each write. A gateway's journal
-    /// or an Ingestor's status refuses the owner's writes, because it has stored another replica's write with a
-    /// higher epoch or the same one. That epoch is returned too.
+    /// Returns the buckets (shards) that need a new epoch (fencing token), because a journal or a status refuses their
+    /// owner's writes, each with the epoch that is stored there.
     fn fenced(&self, map: &ShardMapSpec, events: &mut Vec<Event>) -> Vec<(Bucket, Epoch)> {
         let mut passed = Vec::new();
         for (bucket, (epoch, holder)) in self.fences {
@@ -84,7 +84,7 @@ impl Plan<'_> {
             if !grant.is_some_and(|grant| above(*epoch, holder, grant)) {
                 continue;
             }
-            // To go above it would use up the numbers that are left for the whole fleet.
+            // An epoch above this one would use up the version numbers of the whole fleet.
             if epoch.0 >= REACHABLE {
                 events.push(Event::EpochAtMaximum {
                     bucket: *bucket,
@@ -133,6 +133,7 @@ impl Plan<'_> {
         next.members.extend(joining);
     }
 
+    /// Returns a member's state in the next ShardMap, from its liveness, its Lease (`record`) and its previous state.
     fn state(
         &self,
         holder: &Holder,
@@ -159,9 +160,8 @@ impl Plan<'_> {
         }
     }
 
-    /// Returns whether another replica may join the fleet: it is Ready, in this region, and its protocol version
-    /// differs by at most one. A replica that this leader can't reach waits, or it would be given work only to lose
-    /// it.
+    /// Returns whether another replica may join: it is Ready, in this region, and at most one protocol version apart.
+    /// The leader must also reach it, or it would be given work only to lose it.
     fn may_join(&self, holder: &Holder, record: &MemberRecord) -> bool {
         let me = &self.view.me;
         record.ready
@@ -195,8 +195,7 @@ impl Plan<'_> {
         }
     }
 
-    /// Assigns a bucket to the replica `owner`, under a new epoch, so that writes of the previous owner are
-    /// refused.
+    /// Assigns a bucket (shard) to `owner` under a new epoch (fencing token), so that the old owner's writes fail.
     fn grant(&self, next: &mut ShardMapSpec, bucket: Bucket, owner: Holder, version: u64) {
         let before = next.grants.get(&bucket).map(|grant| grant.epoch);
         let kept = before.filter(|_| planted!(self.view.protocol, EpochKept));
@@ -204,8 +203,7 @@ impl Plan<'_> {
         next.grants.insert(bucket, Grant { owner, epoch });
     }
 
-    /// Advances the moves of buckets that are under way: completes them, warns the present owners, or cancels the
-    /// moves.
+    /// Advances each move of a bucket (shard) to another pod: completes it, warns a slow owner, or cancels it.
     fn advance(&self, next: &mut ShardMapSpec, version: u64, events: &mut Vec<Event>) {
         for (bucket, of) in next.moves.clone() {
             let owner = next.grants.get(&bucket).map(|grant| &grant.owner);
@@ -271,7 +269,7 @@ impl Plan<'_> {
                 stage: Stage::Ask,
             };
             match next.state(&grant.owner) {
-                // A pod that isn't reached hears of nothing in time, and its loads are old.
+                // A move for balance needs both pods reachable: otherwise news arrives late, and loads are outdated.
                 Some(MemberState::Active) => {
                     if self.reached(&of.from) && self.reached(&of.to) {
                         better.push((*bucket, of));
@@ -293,9 +291,7 @@ impl Plan<'_> {
     }
 }
 
-/// Gives a bucket a new epoch, the number that its owner adds to each write; the owner stays the same. Gateways'
-/// journals and Ingestors' statuses refuse lower numbers than they have stored, and accept the owner's writes again
-/// under the new one.
+/// Gives a bucket (shard) a new epoch (fencing token) under the same owner, so that its writes are accepted again.
 fn reissue(next: &mut ShardMapSpec, bucket: Bucket, version: u64) {
     if let Some(grant) = next.grants.get_mut(&bucket) {
         grant.epoch = Epoch(version);

@@ -9,6 +9,7 @@ use super::super::{
     view::View,
 };
 
+/// Writes the ShardMap `next`: replaces the stored one at `version`, or creates it if there is none.
 pub(super) fn write(
     now: Moment,
     next: Arc<ShardMapSpec>,
@@ -26,6 +27,7 @@ pub(super) fn write(
     out.ask(now, Object::Map, Purpose::Map(next), op);
 }
 
+/// Deletes the ShardMap, if there is one. `stored` has its resourceVersion and UID, which are the preconditions.
 pub(super) fn delete_map(now: Moment, at: Option<(ResourceVersion, Arc<str>)>, out: &mut Out) {
     if let Some((resource_version, uid)) = at {
         let op = Op::Delete {

@@ -14,6 +14,7 @@ use super::{
 use base::{Bucket, Epoch};
 
 impl Replica {
+    /// Records whether this replica can reach the replica `holder`, and passes that on to the failure detector.
     pub(super) fn link(&mut self, now: Moment, holder: Holder, link: Link) {
         if holder.pod == self.view.me.pod || self.view.fate(&holder) == Fate::Dead {
             return;
@@ -21,14 +22,15 @@ impl Replica {
         let before = self.view.links.insert(holder.clone(), link);
         self.view.changes += u64::from(before != Some(link));
         if link == Link::Reached && before != Some(link) && self.view.highest > 0 {
-            // The holder may have begun just now, and may lead at once where somebody has restored
-            // an older map: the message's envelope tells it which version there was.
+            // The peer may have just started, and may become leader on a map restored from a backup. Every message
+            // carries the highest version that its sender has seen, so an empty one (`Hint`) warns the peer.
             self.out.send(&holder, Body::Hint);
         }
         self.evidence
             .link(now, &self.view, &holder, link, &mut self.out);
     }
 
+    /// Validates a message from another replica, and routes it to the part of this replica that it concerns.
     pub(super) fn message(&mut self, now: Moment, from: &Holder, message: Message) {
         if let Some(why) = self.refuses(from, &message) {
             *self.ignored.entry(why).or_default() += 1;
@@ -38,12 +40,12 @@ impl Replica {
             }
             return;
         }
-        // A version that was looked for once and isn't there is no reason to look again.
+        // The sender has seen a newer ShardMap: schedule a read, but only once for each version.
         if message.version > self.view.highest.max(self.view.hinted) && message.version < HEALABLE {
             self.view.hinted = message.version;
             self.hint = Some(now.after(self.view.timing.hint));
         }
-        // The mutant takes a pod's name for its holder.
+        // Planted bug for tests: the message counts as one from the pod's current incarnation.
         let mistaken = planted!(self.view.protocol, OldMessageAccepted)
             .then(|| self.view.current_holder(from))
             .flatten();
@@ -108,6 +110,7 @@ impl Replica {
         (!sound || message.version > MOST).then_some(MessageRejection::Malformed)
     }
 
+    /// Passes the measured loads of this pod's buckets (shards) to the leader, which may be this replica.
     pub(super) fn load(&mut self, loads: Vec<(Bucket, u32)>) {
         if self.elector.term().is_some() {
             self.leader.load(&loads);
@@ -116,9 +119,8 @@ impl Replica {
         }
     }
 
-    /// Records that a gateway's journal or an Ingestor's status has refused this pod's write for a bucket, so that
-    /// the leader hears of it. A write of the replica `holder` is stored there, and its number `epoch` is higher
-    /// than that of this pod's write, or the same.
+    /// Records, for a report to the leader, that a journal or an Ingestor's status has refused this pod's write for a
+    /// bucket (shard). The replica `holder` has written there with `epoch` (the fencing token), at least this pod's.
     pub(super) fn fenced(&mut self, bucket: Bucket, epoch: Epoch, holder: &Holder) {
         if planted!(self.view.protocol, FencedUntold) || epoch.0 > MOST {
             return;

@@ -24,8 +24,7 @@ pub enum Progress {
 }
 
 impl Replica {
-    /// Returns the contents of all readable member Leases, this replica's own too, and since when each is
-    /// unchanged.
+    /// Returns all readable member Leases, this replica's own too, and since when each is unchanged.
     pub fn members(&self) -> impl Iterator<Item = (&MemberRecord, Moment)> {
         let observed = self.view.roster.values();
         observed.filter_map(|observed| Some((observed.record.as_ref()?, observed.changed)))
@@ -56,9 +55,8 @@ impl Replica {
         &self.view.links
     }
 
-    /// Returns all buckets that this pod works on, or that no other pod has taken yet since this one stopped. Each
-    /// has its epoch (the number that this pod adds to its writes for the bucket), and whether the work goes on, is
-    /// being stopped, or has stopped.
+    /// Returns the buckets (shards) that this pod still holds, each with its epoch (fencing token) and the progress of
+    /// the work. A stopped bucket is listed until another pod has taken it.
     pub fn work(&self) -> impl Iterator<Item = (Bucket, Epoch, Progress)> {
         self.owner.all()
     }

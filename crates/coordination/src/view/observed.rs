@@ -17,8 +17,7 @@ pub(crate) struct Observed<T> {
     pub(crate) resource_version: Option<ResourceVersion>,
     pub(crate) uid: Arc<str>,
     pub(crate) changed: Moment,
-    /// Earlier versions of the Lease. A late watch or a late answer may still show one of them, and is then
-    /// ignored.
+    /// Earlier versions of the Lease. A late watch event or answer that shows one of them is ignored.
     past: VecDeque<ResourceVersion>,
 }
 
@@ -39,12 +38,11 @@ impl<T> Observed<T> {
         }
     }
 
-    /// Records the state of a Lease (the leader Lease or a replica's member Lease) in the API server, and returns
-    /// whether it is news. `asked` is the time at which this replica sent the request for it. `None`: it comes from
-    /// a watch.
+    /// Records the state of a Lease, and returns whether it is new. `sent_at` is when this replica requested it;
+    /// `None`: it comes from a watch.
     ///
-    /// An answer is as new as its request. If the object has changed since, an answer is outdated
-    /// that has one of its former versions, or says that there was nothing yet.
+    /// A watch event, or an answer to a request from before the last change, may lag. It is ignored if it has one of
+    /// the Lease's earlier versions. Such an answer is also ignored if it says that the Lease doesn't exist.
     pub(crate) fn observe(
         &mut self,
         now: Moment,
@@ -86,8 +84,7 @@ pub(crate) enum ObjectState<T> {
     Unread,
     Absent,
     There {
-        /// Content of the Lease or ShardMap. `None`: the object exists, but its content can't be decoded or has
-        /// impossible values.
+        /// Content of the Lease or ShardMap. `None`: it can't be decoded, or has impossible values.
         record: Option<T>,
         resource_version: ResourceVersion,
         uid: Arc<str>,
