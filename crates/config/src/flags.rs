@@ -27,6 +27,7 @@ impl Flags {
         self
     }
 
+    /// Copies from clap's matches the values of the flags that the user gave, for the settings that are wanted.
     fn read_matches(&mut self, matches: &ArgMatches, is_wanted: impl Fn(&Setting) -> bool) {
         let flags = SETTINGS.iter().filter(|setting| setting.flag);
         for setting in flags.filter(|setting| is_wanted(setting)) {
@@ -68,6 +69,7 @@ impl<const ROLE: u8> FromArgMatches for RoleFlags<ROLE> {
     }
 }
 
+/// Adds a clap argument for each wanted setting that has a flag.
 fn add_arguments(command: Command, is_wanted: impl Fn(&Setting) -> bool) -> Command {
     let mut defaults = Config::default();
     let flags = SETTINGS.iter().filter(|setting| setting.flag);
@@ -75,8 +77,10 @@ fn add_arguments(command: Command, is_wanted: impl Fn(&Setting) -> bool) -> Comm
     command.args(wanted.map(|setting| argument(setting, &mut defaults)))
 }
 
+/// Builds the clap argument of a setting. Its help names the default value and the environment variable.
 fn argument(setting: &Setting, defaults: &mut Config) -> Arg {
-    let default = (setting.place)(defaults).show();
+    let default_field = (setting.place)(defaults);
+    let default = default_field.show();
     let (help, variable) = (setting.help, setting.variable());
     let help = if default.is_empty() {
         format!("{help} [env: {variable}]")

@@ -128,7 +128,8 @@ impl Loaded {
             ];
             for (origin, text) in layers {
                 let Some(text) = text else { continue };
-                match (setting.place)(&mut config).set(&text) {
+                let field = (setting.place)(&mut config);
+                match field.set(&text) {
                     Ok(()) => {
                         origins.insert(setting.name, origin);
                     }
@@ -155,10 +156,11 @@ impl Loaded {
         }
     }
 
-    /// Returns the flags for a child process of `role`: those that this process was given and that the child needs
-    /// as well. Environment variables need no flags, because the child inherits them.
+    /// Returns the flags that `zen-fabric dev` passes on to a child process of `role`: those that it was given itself
+    /// and that both roles use. Environment variables need no flags, because the child inherits them.
     #[must_use]
     pub fn flags(&self, role: Roles) -> Vec<String> {
+        // `place` returns a setting's field, and needs a `&mut Config` even for reading.
         let mut config = self.config.clone();
         SETTINGS
             .iter()
@@ -169,7 +171,7 @@ impl Loaded {
             .collect()
     }
 
-    /// Returns whether a flag or a variable gives this setting.
+    /// Returns whether the user has set this setting, by a flag or an environment variable.
     #[must_use]
     pub fn is_set(&self, name: &str) -> bool {
         self.origins.contains_key(name)
@@ -178,6 +180,7 @@ impl Loaded {
     /// Returns the current value of every setting, in the order of the table of settings.
     #[must_use]
     pub fn effective(&self) -> Vec<Effective> {
+        // `place` returns a setting's field, and needs a `&mut Config` even for reading.
         let mut config = self.config.clone();
         SETTINGS
             .iter()

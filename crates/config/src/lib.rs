@@ -93,16 +93,16 @@ impl Config {
     #[must_use]
     pub fn largest_record(&self) -> Bytes {
         let gateway = &self.gateway;
-        // A header's value that is no UTF-8 has three bytes for one, and one of them may be the
-        // event's id, too.
+        // Headers count four times: each byte that isn't UTF-8 is stored as three, and one header may be stored again
+        // as the event's id.
         let headers = gateway.max_header_bytes.0.saturating_mul(4);
-        // The request target of 8 KiB at most, and digests, times and lengths.
+        // The overhead is the URL's path and query (8 KiB at most), and digests, timestamps and length fields.
         let overhead = Bytes::kib(16).0;
         let body = gateway.max_body_bytes.0;
         Bytes(body.saturating_add(headers).saturating_add(overhead))
     }
 
-    /// Returns the maximum size of one Ingestor's unprocessed events in the journal.
+    /// Returns the quota ("share") of one Ingestor's unprocessed events in the journal; by default a quarter of it.
     #[must_use]
     pub fn journal_share(&self) -> Bytes {
         self.journal

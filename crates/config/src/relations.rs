@@ -65,7 +65,8 @@ pub(super) fn missing(role: Roles, config: &Config, is_set: &dyn Fn(&str) -> boo
         let message = "is needed if peer-bind is 0.0.0.0 or ::, because other cores can't connect to that; \
                        give the Pod's IP (status.podIP, by the downward API) and the port";
         problems.require(has_address, "peer-address", message);
-        // Of the last quarter, half is for what the engine has in flight, and half for goodbyes.
+        // A core must hand its shards ("buckets") to other cores within 3/4 of the grace period. `late` allows for a
+        // slow API server. The last quarter is for writes in flight and for the rest of the shutdown, half each.
         let drain = Timing::default();
         problems.require_below(
             ("what a drain takes", drain.drain + drain.late),
@@ -78,7 +79,8 @@ pub(super) fn missing(role: Roles, config: &Config, is_set: &dyn Fn(&str) -> boo
     problems.0
 }
 
-/// Checks the settings of the fleet. They become parts of the names of objects and of certificates.
+/// Checks the settings of the fleet (all gateways and cores of one installation). Its names must be DNS names, because
+/// they become parts of the names of objects and of certificates.
 fn check_fleet(config: &Config, problems: &mut Problems) {
     let fleet = &config.fleet;
     let names = [
@@ -106,8 +108,7 @@ fn check_fleet(config: &Config, problems: &mut Problems) {
     );
     problems.require(lease_name_length <= SUBDOMAIN, "pod-name", message);
     problems.require_within("weight", fleet.weight, WEIGHT, "; 100 is usual");
-    // The `ShardMap` and the rate of Lease writes are bounded for a fleet of 25. More cores would
-    // test the fabric, and not run it on one machine.
+    // The size of the `ShardMap` and the rate of Lease writes are designed for 25 cores at most.
     problems.require_within("replicas", fleet.replicas, 1..=25, "");
     for (name, addresses) in [
         ("gateways", &fleet.gateways),
@@ -128,17 +129,20 @@ fn has_port(address: &str) -> bool {
 struct Problems(Vec<Problem>);
 
 impl Problems {
+    /// Reports a problem. `place` names the settings to correct, such as `tls-cert, tls-key`.
     fn add(&mut self, place: &str, message: impl Into<String>) {
         let (place, message) = (place.to_owned(), message.into());
         self.0.push(Problem { place, message });
     }
 
+    /// Reports a problem with the settings that `place` names, unless the condition holds.
     fn require(&mut self, holds: bool, place: &str, message: impl Into<String>) {
         if !holds {
             self.add(place, message);
         }
     }
 
+    /// Reports a problem with the setting `place` unless `value` is in `range`. `hint` is appended to the message.
     fn require_within<T>(&mut self, place: &str, value: T, range: RangeInclusive<T>, hint: &str)
     where
         T: PartialOrd + Display,
@@ -147,6 +151,7 @@ impl Problems {
         self.require(range.contains(&value), place, message);
     }
 
+    /// Reports a problem unless one duration is shorter than another. Each comes with its name for the message.
     fn require_below(&mut self, lower: (&str, Duration), upper: (&str, Duration), why: &str) {
         let ((name, time), (limit_name, limit)) = (lower, upper);
         let message = format!("{name} ({time:?}) must be below {limit_name} ({limit:?}): {why}");
@@ -154,9 +159,11 @@ impl Problems {
     }
 }
 
+/// Checks that the stages of a gateway's shutdown fit into each other: open requests into the drain, and the drain
+/// into the grace period.
 fn check_timeouts(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &mut Problems) {
     let gateway = &config.gateway;
-    // By default the delay gives way to shorter drains.
+    // The default delay is shortened silently if it doesn't fit into the drain. A delay that the user has set must fit.
     if is_set("shutdown-delay") && gateway.notice() != gateway.shutdown_delay {
         let message = format!(
             "shutdown-delay ({:?}) and body-timeout ({:?}) must fit into drain-timeout ({:?}): a \
@@ -177,6 +184,7 @@ fn check_timeouts(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &mut
     );
 }
 
+/// Reports each setting that is zero but must not be.
 fn check_positive(config: &Config, problems: &mut Problems) {
     let (gateway, engine) = (&config.gateway, &config.engine);
     let failure_rate = gateway.address_failures_per_second;
@@ -223,8 +231,8 @@ fn check_request_limits(config: &Config, problems: &mut Problems) {
     }
 }
 
-/// Checks the default limits for the requests to a namespace. Annotations of a Namespace, which replace these
-/// limits, have the same bounds.
+/// Checks the defaults of each namespace's rate limit, and of the time for which repeated deliveries are recognised.
+/// Annotations of a Namespace, which override these defaults, have the same bounds.
 fn check_tenant_limits(config: &Config, problems: &mut Problems) {
     let gateway = &config.gateway;
     let (rate, burst) = (gateway.tenant_requests_per_second, gateway.tenant_burst);
@@ -242,6 +250,8 @@ fn check_tenant_limits(config: &Config, problems: &mut Problems) {
     }
 }
 
+/// Checks that the gateway is exposed safely: TLS has both files, plain HTTP beyond loopback is explicitly allowed,
+/// and client certificates in a header come only from trusted proxies.
 fn check_exposure(config: &Config, problems: &mut Problems) {
     let gateway = &config.gateway;
     if gateway.tls_cert.is_some() != gateway.tls_key.is_some() {
@@ -271,7 +281,7 @@ fn check_exposure(config: &Config, problems: &mut Problems) {
 fn check_ports(config: &Config, problems: &mut Problems) {
     let gateway = ("gateway-port", config.gateway.bind, config.gateway.port);
     let admin = ("admin-port", config.admin.bind, config.admin.port);
-    // The embedded API listens on the loopback alone; a cluster's is elsewhere.
+    // Without a kubeconfig, `zen-fabric dev` runs an embedded API server, which listens on loopback.
     let has_embedded_api = config.api.kubeconfig.is_none();
     let embedded = has_embedded_api.then_some(("api-port", LOOPBACK, config.api.port));
     let fleet = &config.fleet;
@@ -306,6 +316,7 @@ fn overlap(first: IpAddr, second: IpAddr) -> bool {
     first == second || first.is_unspecified() || second.is_unspecified()
 }
 
+/// Checks that the settings for a real cluster aren't mixed with those for the embedded API server of `zen-fabric dev`.
 fn check_api(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &mut Problems) {
     let has_cluster = config.api.kubeconfig.is_some();
     if config.api.install_crds && !has_cluster {
@@ -330,6 +341,8 @@ const SEGMENT_BYTES: RangeInclusive<Bytes> = Bytes::kib(4)..=Bytes::gib(1);
 /// a key.
 const MAX_KEYS: u64 = 1 << 26;
 
+/// Checks that the sizes of the journal, the gateway's log on disk, fit together. A segment is one of its files. A
+/// share is the quota of one Ingestor. `keys` is the number of idempotency keys that it remembers.
 fn check_journal(config: &Config, problems: &mut Problems) {
     let journal = &config.journal;
     let (total, segment) = (journal.total_bytes, journal.segment_bytes);

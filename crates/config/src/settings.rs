@@ -102,7 +102,8 @@ const OTLP_HEADERS: &str =
 const JOURNAL_SYNC: &str = "`durable`: a 2xx means that the event survives a power cut. \
     Other values are only for measurements of what that costs";
 
-/// Returns a setting with a flag.
+/// Returns a setting that has a command-line flag. `form` is the placeholder of its value in the help, such as `DIR`.
+/// `place` returns the field of [`Config`] that holds the value.
 const fn setting(
     name: &'static str,
     roles: Roles,

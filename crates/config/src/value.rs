@@ -75,6 +75,7 @@ pub enum SyncMode {
 const UNSAFE_NO_SYNC: &str = "unsafe-no-fdatasync-loses-acknowledged-events";
 
 impl Value for SyncMode {
+    /// Parses the journal's sync mode. The error names only `durable`, because the other mode loses events.
     fn set(&mut self, text: &str) -> Result<(), String> {
         *self = match text {
             "durable" => Self::Durable,
@@ -136,7 +137,7 @@ fn parse_with_unit(text: &str, units: &[(&str, u64)]) -> Option<u64> {
     number.checked_mul(*factor)
 }
 
-/// Writes an amount in the first of `units` that divides it. Returns `None` for 0, which all of them divide.
+/// Formats an amount in the first of `units` that divides it evenly, such as `64MiB`. Returns `None` for 0.
 fn show_with_unit(amount: u64, units: &[(&str, u64)]) -> Option<String> {
     let (name, factor) = units
         .iter()
@@ -226,6 +227,7 @@ impl Value for SecretString {
 }
 
 impl Value for Vec<IpNet> {
+    /// Parses a comma-separated list of CIDRs and single IP addresses.
     fn set(&mut self, text: &str) -> Result<(), String> {
         *self = text
             .split(',')
@@ -247,8 +249,8 @@ impl Value for Vec<IpNet> {
     }
 }
 
-/// Reads an optional setting. An empty text unsets it, so that a flag can take back what the environment set.
 impl<T: Value + Default> Value for Option<T> {
+    /// Parses an optional setting. An empty text unsets it, so that a flag can take back what the environment set.
     fn set(&mut self, text: &str) -> Result<(), String> {
         *self = if text.is_empty() {
             None

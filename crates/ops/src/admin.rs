@@ -134,6 +134,7 @@ impl Late {
     }
 }
 
+/// Passes a request on to the routes that [`Late::attach`] has set, or answers 503 while the process is starting.
 async fn forward_if_attached(State(late): State<Late>, request: Request<Body>) -> Response {
     let Some(router) = late.0.get() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "starting\n").into_response();
@@ -161,7 +162,8 @@ pub fn contract(document: String) -> Router {
     Router::new().route("/openapi.json", get(serve_document))
 }
 
-/// Answers `/readyz`. With `?verbose`, it also lists the open gates, as a Kubernetes API server does.
+/// Answers `/readyz` with the readiness checks ("gates") that fail, each with its reason. With `?verbose`, it also
+/// lists those that pass, as a Kubernetes API server does.
 async fn readyz(State(probes): State<Probes>, RawQuery(query): RawQuery) -> Response {
     let gates = probes.readiness.gates();
     let is_ready = gates.iter().all(|(_, reason)| reason.is_none());
@@ -195,6 +197,7 @@ async fn readyz(State(probes): State<Probes>, RawQuery(query): RawQuery) -> Resp
     (status, text).into_response()
 }
 
+/// Answers `/metrics`. The semaphore `scrapes` limits how many scrapes run at once.
 async fn metrics_text(State(probes): State<Probes>, scrapes: Arc<Semaphore>) -> Response {
     let _permit = scrapes.acquire().await;
     match metrics::text(&probes.registry) {
@@ -206,6 +209,8 @@ async fn metrics_text(State(probes): State<Probes>, scrapes: Arc<Semaphore>) -> 
     }
 }
 
+/// Accepts connections to the admin port until `tasks` is asked to stop. Each is served by a task of its own, whose
+/// panic doesn't stop the process.
 async fn accept_connections(listener: TcpListener, router: Router, tasks: Tasks) {
     let stop = tasks.token();
     let mut connections = Connections::new(MAX_CONNECTIONS);
@@ -229,6 +234,8 @@ async fn accept_connections(listener: TcpListener, router: Router, tasks: Tasks)
     }
 }
 
+/// Serves one connection to the admin port until it closes, is evicted for a newer one, or `stop` is cancelled. A
+/// request that takes longer than [`REQUEST_TIMEOUT`] gets 503.
 async fn serve_connection(
     stream: TcpStream,
     peer: SocketAddr,
@@ -240,6 +247,7 @@ async fn serve_connection(
     let service = hyper::service::service_fn(move |mut request: Request<hyper::body::Incoming>| {
         request.extensions_mut().insert(ConnectInfo(peer));
         let answer = router.clone().oneshot(request.map(Body::new));
+        // While a request is being answered, idle connections are evicted before this one.
         let busy = requests.is_busy();
         async move {
             let _busy = busy;

@@ -46,13 +46,15 @@ impl Reading {
     /// and 0 if the two may be equal.
     #[must_use]
     pub const fn ahead(&self) -> i64 {
+        // The server's time is rounded down to the second. The server read it between this machine's times `asked`
+        // and `answered`.
         let server_at_latest = self.server.0.saturating_add(999);
         let min_offset = self.asked.0.saturating_sub(server_at_latest);
         let max_offset = self.answered.0.saturating_sub(self.server.0);
         if min_offset <= 0 && max_offset >= 0 {
             return 0;
         }
-        // Not the sum by two, which could overflow.
+        // The estimate is the midpoint. Halving first avoids an overflow.
         min_offset / 2 + max_offset / 2
     }
 }
@@ -67,8 +69,8 @@ impl FleetClock {
         }
     }
 
-    /// Corrects this clock, given that the machine's is `ahead` of the API server's by so many milliseconds. Up to
-    /// [`TOLERATED`], the machine's clock is used as it is: it is more exact, because it isn't rounded.
+    /// Sets this clock to the API server's time, given by how many milliseconds the machine's clock is ahead of it. A
+    /// skew of up to [`TOLERATED`] is ignored: the machine's time is more exact, because it isn't rounded to seconds.
     pub fn set(&self, ahead: i64) {
         let is_skewed = ahead.saturating_abs() > TOLERATED;
         let correction = if is_skewed { ahead } else { 0 };
@@ -87,6 +89,8 @@ impl FleetClock {
 }
 
 impl Clock for FleetClock {
+    /// Returns the machine's time until the first [`FleetClock::set`]. After it, returns the corrected Unix time of
+    /// the start plus the monotonic time since then.
     fn now(&self) -> Millis {
         match self.start_millis.load(Ordering::Relaxed) {
             UNSET => self.local.now(),
@@ -98,6 +102,7 @@ impl Clock for FleetClock {
         self.local.instant()
     }
 
+    /// Returns this machine's wall-clock time, without the correction by the API server's.
     fn own(&self) -> Millis {
         self.local.now()
     }

@@ -8,7 +8,8 @@ use std::io::{self, Write};
 #[derive(Debug)]
 pub struct Escaped<W>(pub W);
 
-/// Returns whether a terminal acts on the character instead of showing it.
+/// Returns whether a terminal would interpret the character instead of showing it: a Unicode bidi control, or a
+/// control character other than newline and tab.
 #[must_use]
 pub fn is_obeyed(char: char) -> bool {
     let is_direction = matches!(
@@ -19,7 +20,7 @@ pub fn is_obeyed(char: char) -> bool {
 }
 
 impl<W: Write> Write for Escaped<W> {
-    /// Writes all bytes at once, so that a line of a log stays whole.
+    /// Escapes the characters that a terminal would interpret. Writes the result at once, so a log line stays whole.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut escaped = Vec::with_capacity(bytes.len());
         for chunk in bytes.utf8_chunks() {

@@ -1,6 +1,6 @@
 //! Creates the registry of metrics that `/metrics` serves, with the metrics that every process has.
 //!
-//! Rooms register their own metrics into the registry that they are given; label values are enums
+//! Crates register their own metrics into the registry that they are given; label values are enums
 //! or static words, so that the number of series is bounded. A metric that names Ingestors has the label
 //! [`INGESTOR`], and tells of a bounded number of them.
 
@@ -46,7 +46,7 @@ impl Registrar<'_> {
         self.put(IntGauge::new(name, help)?)
     }
 
-    /// Creates a counter for each value of a label.
+    /// Registers a counter with one label.
     pub fn counters(
         self,
         name: &str,
@@ -56,7 +56,7 @@ impl Registrar<'_> {
         self.put(IntCounterVec::new(Opts::new(name, help), &[label])?)
     }
 
-    /// Creates a histogram of seconds with these upper bounds, such as [`STEP_BUCKETS`].
+    /// Registers a histogram of durations in seconds. `bounds` are its buckets, such as [`STEP_BUCKETS`].
     pub fn seconds(self, name: &str, help: &str, bounds: &[f64]) -> prometheus::Result<Histogram> {
         let options = HistogramOpts::new(name, help).buckets(bounds.to_vec());
         self.put(Histogram::with_opts(options)?)
@@ -94,6 +94,7 @@ impl Collector for Nameless {
         Vec::new()
     }
 
+    /// Gathers the wrapped registry's metrics, without those whose labels name an Ingestor or a Destination.
     fn collect(&self) -> Vec<MetricFamily> {
         let mut families = self.0.gather();
         families.retain(|family| {

@@ -35,8 +35,7 @@ struct Text {
 }
 
 impl Printer {
-    /// Starts the thread that writes to `out`. Nothing waits for its end, because it may hang as long as nobody
-    /// reads.
+    /// Starts the thread that writes to `out`. It is never joined, because it blocks for as long as nobody reads `out`.
     pub fn start(out: Box<dyn Write + Send>) -> io::Result<Self> {
         let (queue, texts) = sync_channel(QUEUE_CAPACITY);
         std::thread::Builder::new()
@@ -71,6 +70,7 @@ impl Printer {
         }
     }
 
+    /// Queues a text for the writer thread, or drops it if the queue is full. Warns once for each run of drops.
     fn enqueue(&self, text: Text) {
         let is_full = self.queue.try_send(text).is_err();
         let was_full = self.was_full.swap(is_full, Ordering::Relaxed);
@@ -80,6 +80,8 @@ impl Printer {
     }
 }
 
+/// Writes queued texts to `out` until the [`Printer`] is dropped. Each result goes to the caller that waits for it.
+/// Of the errors for which nobody waits, only the first is logged.
 fn write_all(texts: &Receiver<Text>, mut out: Box<dyn Write + Send>) {
     let mut has_warned = false;
     for Text {

@@ -6,9 +6,8 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 
 /// Keeps the process's memory, which holds secrets, out of core dumps.
 ///
-/// The limit stops cores that the kernel writes to a file. Those that it pipes to a program don't
-/// mind the limit: on Linux the process is marked as not dumpable, which also keeps out debuggers
-/// of its own user.
+/// `RLIMIT_CORE` only stops dumps to a file, not those that the kernel pipes to a program. So on Linux the process is
+/// also marked as not dumpable, which keeps out debuggers of the same user, too.
 pub fn forbid_core_dumps() -> io::Result<()> {
     let zero = Rlimit {
         current: Some(0),
@@ -20,10 +19,10 @@ pub fn forbid_core_dumps() -> io::Result<()> {
     Ok(())
 }
 
-/// Lowers the priority of the calling thread and of the threads that it starts. If there isn't CPU for all, they
-/// get a tenth of what another thread of the process gets.
+/// Lowers the priority of the calling thread and of the threads that it starts. When CPU is scarce, each of them
+/// gets a tenth of what a normal thread gets.
 pub fn step_back() -> io::Result<()> {
-    // Elsewhere than on Linux this would hold for the whole process.
+    // On other systems `nice` would affect the whole process.
     #[cfg(target_os = "linux")]
     rustix::process::nice(10)?;
     Ok(())

@@ -22,13 +22,13 @@ pub struct Gate {
 }
 
 impl Readiness {
-    /// Creates a readiness without gates, which counts as ready.
+    /// Creates an empty set of readiness checks ("gates"), which counts as ready.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds a gate, which is shut for the reason "starting" until it is opened.
+    /// Adds a readiness check ("gate"). It fails with the reason "starting" until [`Gate::open`] is called.
     pub fn gate(&self, name: &'static str) -> Gate {
         let gate = Gate {
             name,
@@ -38,7 +38,7 @@ impl Readiness {
         gate
     }
 
-    /// Returns the shut gates, each with the reason. Empty if the process is ready.
+    /// Returns the name and the reason of each failing readiness check ("gate"). Empty if the process is ready.
     #[must_use]
     pub fn waiting(&self) -> Vec<(&'static str, String)> {
         let gates = self.gates().into_iter();
@@ -47,13 +47,13 @@ impl Readiness {
             .collect()
     }
 
-    /// Returns why a gate is shut. `None`: it is open, or there is no gate of this name.
+    /// Returns why the readiness check `name` fails. `None`: it passes, or there is no such check.
     #[must_use]
     pub fn why(&self, name: &str) -> Option<String> {
         self.gates.lock().get(name).cloned().flatten()
     }
 
-    /// Returns all gates, each with the reason why it is shut. `None`: it is open.
+    /// Returns the name of each readiness check ("gate"), with the reason why it fails, or `None` if it passes.
     #[must_use]
     pub fn gates(&self) -> Vec<(&'static str, Option<String>)> {
         self.gates.lock().clone().into_iter().collect()
@@ -61,14 +61,17 @@ impl Readiness {
 }
 
 impl Gate {
+    /// Marks this readiness check as passing.
     pub fn open(&self) {
         self.set(None);
     }
 
+    /// Marks this readiness check as failing. `/readyz` shows the reason.
     pub fn shut(&self, reason: impl Into<String>) {
         self.set(Some(reason.into()));
     }
 
+    /// Stores why this readiness check fails, or `None` if it passes.
     fn set(&self, reason: Option<String>) {
         self.readiness.gates.lock().insert(self.name, reason);
     }

@@ -96,7 +96,7 @@ struct IngestorEvents {
 }
 
 impl Recent {
-    /// Creates an empty store for recent events of at most `max_bytes`. The events' numbers begin at the time `now`, so
+    /// Creates an empty store for recent events of at most `max_bytes`. Ids count up from `now` in microseconds, so
     /// that a web page that stays open during a restart doesn't confuse new events with old ones.
     #[must_use]
     pub fn new(max_bytes: u64, now: Millis) -> Self {
@@ -110,6 +110,7 @@ impl Recent {
         }
     }
 
+    /// Returns whether recent events are kept at all. A limit of 0 bytes turns that off.
     #[must_use]
     pub const fn is_on(&self) -> bool {
         self.max_bytes > 0
@@ -123,7 +124,7 @@ impl Recent {
             return None;
         }
         let has_payload = event.body.len() <= MAX_PAYLOAD_BYTES;
-        // The sender's body may be a part of a larger buffer, which would stay, too.
+        // The body may be a slice of a larger buffer. A clone would keep that whole buffer in memory.
         let body = if has_payload {
             Bytes::copy_from_slice(&event.body)
         } else {
@@ -165,6 +166,8 @@ impl Recent {
 }
 
 impl Memory {
+    /// Counts an event against the limit of copies per second, and returns whether it may be copied for the web page.
+    /// An Ingestor's first event of each second always may.
     fn within_copy_budget(&mut self, event: &Event) -> bool {
         let second = event.accepted_at.0.div_euclid(1_000);
         let events = self.by_ingestor.get(&event.ingestor);
@@ -177,6 +180,7 @@ impl Memory {
         is_first || self.copies <= MAX_COPIES_PER_SECOND
     }
 
+    /// Stores an event, and first evicts old ones to stay within the limit per Ingestor and within `max_bytes`.
     fn insert(&mut self, recent: RecentEvent, max_bytes: usize) {
         let (size, uid) = (recent.size(), recent.record.event.ingestor.clone());
         if size > max_bytes {
@@ -186,7 +190,7 @@ impl Memory {
         if events.is_some_and(|events| events.ids.len() >= MAX_PER_INGESTOR) {
             self.drop_oldest(&uid);
         }
-        // The Ingestor with the most bytes gives way, so that a busy one doesn't push out a quiet one.
+        // The Ingestor with the most bytes loses its oldest event, so that a busy one doesn't push out a quiet one.
         while self.used_bytes + size > max_bytes {
             let ingestors = self.by_ingestor.iter();
             let largest = ingestors.max_by_key(|(_, events)| events.bytes);
@@ -209,6 +213,7 @@ impl Memory {
         self.entries.insert(self.last_id, entry);
     }
 
+    /// Evicts the oldest recent event of an Ingestor.
     fn drop_oldest(&mut self, uid: &IngestorUid) {
         let Some(events) = self.by_ingestor.get_mut(uid) else {
             return;

@@ -33,7 +33,7 @@ pub enum Signal {
 }
 
 /// Receives the signals that stop this process, or those that a test sends.
-#[must_use = "nobody waits for signals until `first` is called"]
+#[must_use = "nobody waits for signals until `next` is called"]
 pub struct Signals {
     signals: BoxStream<'static, Signal>,
     sigint_count: usize,
@@ -65,11 +65,11 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// Creates the time budget for a stop that must end `grace` from now.
+    /// Creates the time budget for a shutdown that must be over within the grace period, which begins now.
     #[must_use]
     pub fn of(grace: Duration, clock: Arc<dyn Clock>) -> Self {
         let now = clock.instant();
-        // A grace period that is too long to be added counts as one without end.
+        // A grace period that overflows `Instant` counts as unlimited.
         let deadline = now.checked_add(grace);
         Self {
             deadline: deadline.unwrap_or_else(|| now + FOR_EVER),
@@ -95,7 +95,7 @@ impl Budget {
 const FOR_EVER: Duration = Duration::from_hours(365 * 24);
 
 impl Signals {
-    /// Creates the receiver of SIGINT and SIGTERM for this process, which then no longer end it at once.
+    /// Installs handlers for SIGINT and SIGTERM. From then on these signals arrive here instead of killing the process.
     pub fn of_process() -> io::Result<Self> {
         let listen = |kind, stop_signal| {
             let mut receiver = signal(kind)?;
@@ -134,7 +134,7 @@ impl Signals {
         }
     }
 
-    /// Begins to stop the process, which then finishes its work unless Ctrl-C is pressed twice.
+    /// Logs that the graceful shutdown begins, and returns the state that runs it.
     pub fn stop(self) -> Draining {
         info!("draining; a second Ctrl-C aborts");
         Draining { signals: self }
@@ -164,7 +164,7 @@ impl Draining {
         drain: impl Future<Output = T>,
     ) -> Result<T, Aborted> {
         let outcome = tokio::select! {
-            // A drain that has ended has ended, whatever comes at the same moment.
+            // A finished drain wins over a signal or a timeout at the same moment.
             biased;
             result = drain => Ok(result),
             () = self.signals.second_interrupt() => Err(Aborted::Signal),

@@ -108,10 +108,13 @@ impl Telemetry {
         Ok(telemetry)
     }
 
+    /// Builds the tracing subscriber, which writes logs to `writer` and exports traces if a collector is configured.
     fn build<W>(config: &config::Telemetry, writer: W) -> Result<(Sink, Self), Error>
     where
         W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
     {
+        // Users' log filters name modules, such as `zen_fabric::journal`, but log targets are named after crates. So
+        // the filter is applied three times: as written, with crate names, and with the names of their helper crates.
         let rename = |filter: String, (from, to): &(&str, &str)| filter.replace(from, to);
         let by_module = &config.log_filter;
         let by_crate = MODULE_TO_CRATE.iter().fold(by_module.clone(), rename);
@@ -123,8 +126,8 @@ impl Telemetry {
             .map_err(Error::Filter)?;
         let provider = tracer_provider(config)?;
         let subscriber: Sink = match &provider {
-            // Without a layer for traces the filter is one of the whole subscriber: spans that it
-            // turns off are never made. A filter of one layer would only keep them from that layer.
+            // Without traces the filter is global, so disabled spans are never created. A per-layer filter would only
+            // hide them from its layer.
             None => {
                 let logs = log_layer(config.log_format, writer);
                 Box::new(Registry::default().with(filter).with(logs))
@@ -173,6 +176,7 @@ where
     }
 }
 
+/// Builds the provider that samples traces and exports them by OTLP. Returns `None` if no collector is configured.
 fn tracer_provider(config: &config::Telemetry) -> Result<Option<SdkTracerProvider>, Error> {
     let Some(endpoint) = &config.otlp_endpoint else {
         return Ok(None);

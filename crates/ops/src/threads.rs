@@ -53,7 +53,8 @@ impl Threads {
         Tasks::on(self.handle.clone())
     }
 
-    /// Runs `future` on the calling thread, while this runtime serves the connections and tasks that it creates.
+    /// Polls `future` in the caller's task, but in this runtime's context. So the sockets and tasks that the future
+    /// creates belong to this runtime.
     pub async fn make<F: Future>(&self, future: F) -> F::Output {
         TokioContext::new(future, self.handle.clone()).await
     }

@@ -28,7 +28,8 @@ struct History {
 }
 
 impl Fleet {
-    /// Stores a new `ShardMap`, and records which buckets have another owner than before.
+    /// Stores a new `ShardMap`, which grants each shard ("bucket") of the work to a core. Records when a bucket's
+    /// owner has changed, so that the web page can highlight it.
     pub fn seen(&self, map: Arc<ShardMapSpec>, now: Millis) {
         let mut history = self.0.lock();
         if let Some(previous) = history.map.replace(Arc::clone(&map)) {
@@ -40,15 +41,16 @@ impl Fleet {
         }
     }
 
-    /// Adds the description of a completed takeover to the page's list.
+    /// Adds a line to the web page's list of takeovers, in which cores took over the work of another.
     pub fn tell(&self, now: Millis, text: String) {
         let takeovers = &mut self.0.lock().takeovers;
         takeovers.push_front((now.0, text));
         takeovers.truncate(MAX_TAKEOVERS);
     }
 
-    /// Returns the cores, their buckets and the last takeovers as JSON. Before the first `ShardMap`, there are no
-    /// cores.
+    /// Returns the JSON of the web page's fleet view: the cores with the shards ("buckets") that each owns, the buckets
+    /// that have recently moved (`taken`), and the last takeovers. The `ShardMap` is the object that assigns buckets to
+    /// cores. Until the first one arrives, there are no cores.
     #[must_use]
     pub fn to_json(&self, now: Millis) -> Value {
         let mut history = self.0.lock();

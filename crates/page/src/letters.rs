@@ -36,13 +36,16 @@ pub struct Scan {
 }
 
 impl Scan {
+    /// Returns whether to read dead letters from the journal now: a scan is under way, or its pause is over.
     #[must_use]
     pub fn is_due(&self, now: Instant) -> bool {
         self.next_due.is_none_or(|due_at| due_at <= now)
     }
 
-    /// Adds the next dead letters; a batch smaller than [`BATCH_SIZE`] is the last. Breaks when this request is to read
-    /// no more, with the dead letters that the page is to show from now on, if they change.
+    /// Adds the next batch to a scan of the journal's dead letters, which may span several HTTP requests.
+    ///
+    /// Returns `Break` when the scan is complete (a short batch) or this request's time is up. `Break(Some(..))` has
+    /// the dead letters that the page shows from now on. With `Break(None)` it keeps those of the previous scan.
     pub fn add_batch(
         &mut self,
         batch: Vec<LetterSummary>,
@@ -56,19 +59,22 @@ impl Scan {
         }
         let spent = now.saturating_duration_since(request_start);
         if is_last {
+            // The pause is ten times as long as the scan took, which limits the load on the journal.
             let pause = ((self.time_spent + spent) * 10).max(MIN_PAUSE);
             let next_scan = Self {
                 next_due: Some(now + pause),
                 ..Self::default()
             };
-            return ControlFlow::Break(Some(std::mem::replace(self, next_scan).letters));
+            let finished = std::mem::replace(self, next_scan);
+            return ControlFlow::Break(Some(finished.letters));
         }
         if spent < TIME_PER_REQUEST {
             return ControlFlow::Continue(());
         }
         self.time_spent += spent;
-        // During the first scan, the page shows those that are known so far.
-        ControlFlow::Break(self.next_due.is_none().then(|| self.letters.clone()))
+        // The first scan has no predecessor, so the page shows its partial result.
+        let is_first_scan = self.next_due.is_none();
+        ControlFlow::Break(is_first_scan.then(|| self.letters.clone()))
     }
 }
 
@@ -85,7 +91,8 @@ pub struct Letters {
 }
 
 impl Letters {
-    /// Adds a dead letter. They have to come in the journal's order, oldest first.
+    /// Adds a dead letter; they must come oldest first. Each Ingestor's first one is kept in `oldest`, with the count
+    /// of all. Later ones go into `newest`, whose size is limited. Of a replayed one, only the event's id is kept.
     pub fn add(&mut self, letter: LetterSummary) {
         if letter.replayed {
             self.replayed.insert(letter.id.record);
@@ -128,20 +135,24 @@ impl Letters {
         self.oldest.get(ingestor)
     }
 
-    /// Corrects the row of an event that is a dead letter, as a whole or in part. The row was made from the
-    /// Ingestor's rules, which don't tell whether the API server has refused the Observation.
+    /// Marks an event's row on the web page as "Not processed" if the event has a dead letter, even a replayed one.
+    /// The row was computed from the Ingestor's mapping, which can't know that the API server refused the Observation.
     pub fn correct_row(&self, row: &mut Row, record: RecordId) {
         let letter = self.iter().find(|letter| letter.id.record == record);
-        (row.kind, row.rest) = match letter {
+        let (kind, detail) = match letter {
             Some(letter) => (Kind::Bad, letter.letter.message.clone()),
             None if self.replayed.contains(&record) => {
                 (Kind::None, "at first, and then processed again".to_owned())
             }
             None => return,
         };
+        // The page shows "`word`: `rest`", in a colour that depends on `kind`.
+        row.kind = kind;
         row.word = "Not processed";
+        row.rest = detail;
     }
 
+    /// Iterates over the remembered dead letters that nobody has replayed, in no particular order.
     fn iter(&self) -> impl Iterator<Item = &LetterSummary> {
         let oldest = self.oldest.values().map(|(_, letter)| letter);
         oldest.chain(self.newest.values().flatten())

@@ -53,8 +53,8 @@ pub enum Urgency {
     Waits,
 }
 
-/// Returns the page's headline, and the lines about problems that need a person. Dead letters are deleted at the
-/// age `letter_age`.
+/// Returns the web page's headline, and the most urgent problems of all endpoints. Only refused requests have the
+/// highest urgency, [`Urgency::Act`].
 #[must_use]
 pub fn needs(endpoints: &[Endpoint], now: Millis, letter_age: Duration) -> (String, Vec<Need>) {
     let lines = endpoints.iter().flat_map(|endpoint| {
@@ -75,8 +75,8 @@ pub fn needs(endpoints: &[Endpoint], now: Millis, letter_age: Duration) -> (Stri
     (headline, needs)
 }
 
-/// Returns a line about refused requests, if the endpoint has accepted some before. An endpoint that never accepted
-/// an event is being connected, which isn't urgent.
+/// Returns a problem if the endpoint has recently refused a request and accepted none since. An endpoint that has
+/// never accepted one is still being set up, which isn't urgent.
 fn refusals_need(endpoint: &Endpoint, now: Millis) -> Option<Need> {
     let accepted_at = endpoint.tally.last_accepted_at?;
     let refusals = endpoint.refused.iter();
@@ -98,7 +98,7 @@ fn refusals_need(endpoint: &Endpoint, now: Millis) -> Option<Need> {
     })
 }
 
-/// Returns a line about the endpoint's dead letters, with the day on which the oldest is deleted.
+/// Returns a problem if the endpoint has dead letters. Its label is the day on which the oldest is deleted.
 fn dead_letters_need(endpoint: &Endpoint, letter_age: Duration) -> Option<Need> {
     let (failed_at, message) = endpoint.oldest_letter.as_ref()?;
     let age = i64::try_from(letter_age.as_millis()).unwrap_or(i64::MAX);
@@ -113,7 +113,7 @@ fn dead_letters_need(endpoint: &Endpoint, letter_age: Duration) -> Option<Need> 
     })
 }
 
-/// Returns a line about the endpoint's backlog, unless that has only just begun.
+/// Returns a problem if the endpoint has a backlog of unprocessed events, unless that has only just begun.
 fn backlog_need(endpoint: &Endpoint, now: Millis) -> Option<Need> {
     let is_old = |since: &Millis| now.0 - since.0 >= BACKLOG_MIN_AGE_MS;
     let since = endpoint.backlog_since.filter(is_old)?;

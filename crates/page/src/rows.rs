@@ -17,6 +17,8 @@ pub enum Progress {
 
 /// Creates the row for an event in the page's list. `decision` has the Observations that the Ingestor's rules make
 /// of the event. `None`: its payload wasn't kept, or the rules have changed since it was accepted.
+///
+/// The page shows the row's result as "`word`: `rest`", in a colour that depends on `kind`.
 #[must_use]
 pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
     let (mut observations, mut failure, mut filter) = (Vec::new(), None, None);
@@ -27,6 +29,7 @@ pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
             Verdict::Filtered { filter: name } => filter = filter.or(Some(name)),
         }
     }
+    // If the journal has forgotten the event's outcome, it is inferred from `decision`.
     let end = match progress {
         Progress::Ended(end) => Some(end),
         Progress::ResultExpired if !observations.is_empty() => Some(End::Observed),

@@ -151,6 +151,7 @@ pub async fn safe(mut response: Response) -> Response {
     response
 }
 
+/// Answers `GET /page/fleet` with the cores, their shards and the last takeovers.
 async fn fleet(State(page): State<Arc<Page>>) -> Json<Value> {
     Json(page.fleet.to_json(page.clock.now()))
 }
@@ -165,6 +166,7 @@ struct EventsQuery {
     event: String,
 }
 
+/// Answers `GET /page/events`, which the web page polls. Refreshes the cached dead letters first, if that is due.
 async fn events(State(page): State<Arc<Page>>, Query(query): Query<EventsQuery>) -> Response {
     page.scan_letters().await;
     json_in_background("list events", move || page.events_json(&query)).await
@@ -220,11 +222,13 @@ impl Page {
         let letters = self.memory.cache.lock().letters.all();
         let dead_ids: HashSet<_> = letters.iter().map(|letter| letter.id.record).collect();
         let mut newest = self.recent.newest(ingestor, MAX_ROWS);
-        // If the payload was too large to be kept, the dead letter's own row leads to it: the journal has it.
+        // A failed event whose payload was too large for memory is listed as a dead letter instead, because that row
+        // can load the payload from the journal.
         newest.retain(|Entry { kept, .. }| {
             kept.has_payload || kept.is_repeat || !dead_ids.contains(&kept.record.id)
         });
-        // The row of a repeated delivery doesn't tell what became of the event.
+        // A dead letter gets a row unless its event has one already. The row of a repeated delivery doesn't count,
+        // because it doesn't show the failure.
         let originals = newest.iter().filter(|entry| !entry.kept.is_repeat);
         let listed_ids: HashSet<_> = originals.map(|entry| entry.kept.record.id).collect();
         let mut rows: Vec<_> = newest.iter().map(|entry| self.list_row(entry)).collect();
@@ -254,20 +258,21 @@ impl Page {
         })
     }
 
-    /// Returns the row of the event that the user has opened. The list may not have it: it may show another
-    /// Ingestor, or only newer events.
+    /// Returns the row of the event that the user has opened, which the list may lack if it shows another Ingestor or
+    /// only newer events. `id` is the number of a recent event, or the name of a dead letter.
     fn opened_row(&self, id: &str) -> Option<ListRow> {
         if let Ok(number) = id.parse::<u64>() {
             return self.recent.get(number).map(|entry| self.list_row(&entry));
         }
-        let name = id.parse::<LetterName>().ok()?;
+        let LetterName(letter_id) = id.parse::<LetterName>().ok()?;
         let letters = self.memory.cache.lock().letters.all();
-        let letter = letters.into_iter().find(|letter| letter.id == name.0)?;
+        let letter = letters.into_iter().find(|letter| letter.id == letter_id)?;
         let ingestor = self.ingestor_name(&letter.ingestor);
         Some(dead_letter_row(ingestor, letter))
     }
 
-    /// Returns the Ingestor's mapping in force. It is read and compiled again only when it has changed.
+    /// Returns an Ingestor's current mapping: the rules that turn its events into Observations. The compiled form is
+    /// cached until the spec's digest changes.
     fn mapping(&self, uid: &IngestorUid) -> Option<Mapping> {
         let spec = self.journal.spec_in_force(uid)?;
         let mut cache = self.memory.cache.lock();
@@ -294,8 +299,8 @@ impl Page {
         mapping.map_or_else(|| uid.to_string(), |mapping| mapping.name.to_string())
     }
 
-    /// Computes again what becomes of an event. `None`: the rules under which it was accepted aren't the Ingestor's
-    /// present ones any more.
+    /// Runs the Ingestor's mapping on a stored event, to show which Observations it gives. Returns `None` if the
+    /// mapping is unknown, doesn't compile, or has changed since the event was accepted.
     fn decide_again(&self, record: &Record) -> Option<Decision> {
         let mapping = self.mapping(&record.event.ingestor)?;
         let is_same = mapping.digest == record.event.spec;
@@ -307,15 +312,17 @@ impl Page {
     fn result_row(&self, entry: &Entry) -> Row {
         let record = &entry.kept.record;
         let progress = match &entry.row {
-            Some((row, true)) => return row.clone(),
+            Some((row, is_final)) if *is_final => return row.clone(),
             _ if entry.kept.is_repeat => Progress::Repeated,
-            // An end that is known comes at once. The page asks again for the others.
+            // `ended` waits for the event's outcome, so it is polled only once. If it is pending, the browser's next
+            // request tries again.
             _ => match self.journal.ended(record.id).now_or_never() {
                 None => Progress::Waits,
                 Some(Some(ended)) => Progress::Ended(ended.end),
                 Some(None) => Progress::ResultExpired,
             },
         };
+        // The event still waits, so its cached row is still right.
         if let (Some((row, _)), Progress::Waits) = (&entry.row, progress) {
             return row.clone();
         }
@@ -326,7 +333,8 @@ impl Page {
         row
     }
 
-    /// Returns a recent event as the browser receives it.
+    /// Returns the row of a recent event as the browser receives it. The row shows a failure if the event has a dead
+    /// letter.
     fn list_row(&self, entry: &Entry) -> ListRow {
         let mut row = self.result_row(entry);
         if !entry.kept.is_repeat {
@@ -342,8 +350,8 @@ impl Page {
         }
     }
 
-    /// Reads dead letters from the journal, unless all were read a short time ago. If there are many, the next
-    /// requests read on. While a request reads them, others get those that were read before.
+    /// Refreshes the cache of dead letters from the journal, unless a scan has finished a short time ago. A long scan
+    /// is spread over several HTTP requests. Returns at once if another request is scanning.
     async fn scan_letters(&self) {
         let Ok(mut scan) = self.memory.letter_scan.try_lock() else {
             return;
@@ -377,6 +385,8 @@ impl Page {
             let tally = tallies.get(uid).copied().unwrap_or_default();
             let cache = self.memory.cache.lock();
             if tally.backlog > 0 {
+                // A backlog is (start time, processed count at which the events that waited then are done). Once that
+                // count is reached, a new backlog begins with the events that wait now.
                 let previous = cache.backlogs.get(uid).copied();
                 let processed = processed_count(&tally);
                 let ongoing = previous.filter(|(_, done_at)| processed < *done_at);
@@ -405,7 +415,8 @@ const fn processed_count(tally: &Tally) -> u64 {
     tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered + tally.damaged
 }
 
-/// Returns one row for each reason for which an endpoint has refused requests.
+/// Returns one row of the web page for each reason for which an endpoint has refused requests. A row shows its
+/// result as "`word`: `rest`", and its `facts` once the user opens it.
 fn refusal_rows(endpoint: &Endpoint) -> impl Iterator<Item = ListRow> {
     endpoint.refused.iter().map(|refused| ListRow {
         id: format!("refused/{}/{}", endpoint.name, refused.reason),
@@ -425,8 +436,10 @@ fn refusal_rows(endpoint: &Endpoint) -> impl Iterator<Item = ListRow> {
     })
 }
 
-/// Returns the row of a dead letter whose event is too old or too large to be among the recent events.
+/// Returns the web page's row for a dead letter whose event is too old or too large to be among the recent events. A
+/// row shows its result as "`word`: `rest`", and its `facts` once the user opens it.
 fn dead_letter_row(ingestor: String, letter: LetterSummary) -> ListRow {
+    let failure = letter.letter;
     ListRow {
         id: LetterName(letter.id).to_string(),
         at: letter.accepted_at.0,
@@ -435,7 +448,7 @@ fn dead_letter_row(ingestor: String, letter: LetterSummary) -> ListRow {
             event: String::new(),
             kind: Kind::Bad,
             word: "Not processed",
-            rest: letter.letter.message,
+            rest: failure.message,
         },
         facts: vec![("Event id", letter.event_id.to_string())],
     }

@@ -62,13 +62,14 @@ pub struct Outcome {
     pub has_observation: bool,
 }
 
-/// Returns the mapping in `spec` as the text that users change on the page.
+/// Returns the YAML that users edit on the web page: the top-level keys of `spec` that form its mapping, such as
+/// `normalize` and `filters`.
 #[must_use]
 pub fn mapping_text(spec: &DecisionSpec) -> String {
     let yaml = serde_saphyr::to_string(spec).unwrap_or_default();
     let (mut text, mut is_part) = (String::new(), false);
     for line in yaml.lines() {
-        // Whatever is within a part is indented, or begins with a dash.
+        // Only a top-level key begins with a letter. Nested lines begin with a space or a dash.
         if line.starts_with(|first: char| first.is_ascii_alphabetic()) {
             let name = line.split(':').next().unwrap_or_default();
             is_part = PARTS.contains(&name);
@@ -81,8 +82,8 @@ pub fn mapping_text(spec: &DecisionSpec) -> String {
     text
 }
 
-/// Tries the changed mapping `text` on `events`, and compares the results with those of the mapping in force. Also
-/// shows the value that each line gives for the event `chosen`, or for the first event.
+/// Dry-runs the edited mapping `text` on `events`, and compares each result with that of the mapping in force. For the
+/// event whose id is `chosen`, or else for the first, it also returns the value that each line of the mapping gives.
 #[must_use]
 pub fn attempt(
     text: &str,
@@ -130,7 +131,8 @@ pub fn attempt(
     outcome
 }
 
-/// Reads and compiles the text of a changed mapping. A part that the text doesn't contain has its default.
+/// Compiles the spec in force with its mapping replaced by the YAML in `text`. A key of the mapping that `text` lacks
+/// has its default. Also returns the parsed YAML, which knows the line of each field.
 fn compile(text: &str, in_force: &DecisionSpec) -> Result<(Document, Compiled), Vec<Mistake>> {
     let mistake = |line, message| vec![Mistake { line, message }];
     let input = Input {
@@ -150,6 +152,7 @@ fn compile(text: &str, in_force: &DecisionSpec) -> Result<(Document, Compiled), 
     let spec = serde_json::to_value(in_force).unwrap_or_default();
     let mut spec = spec.as_object().cloned().unwrap_or_default();
     spec.retain(|name, _| !PARTS.contains(&name.as_str()));
+    // An empty `dedup` applies unless the text has one.
     spec.insert("dedup".to_owned(), Value::Object(Map::new()));
     spec.extend(parts);
     let spec = serde_json::from_value(Value::Object(spec));
@@ -164,7 +167,8 @@ fn compile(text: &str, in_force: &DecisionSpec) -> Result<(Document, Compiled), 
     Ok((document, compiled))
 }
 
-/// Returns what became of an event in one word. A failed item outweighs a written one.
+/// Returns an event's result in one word. An event may be split into several items: it `fails` if any item does, else
+/// it `works` if any becomes an Observation, else it is `filtered`.
 fn result_word(decision: &Decision) -> &'static str {
     let mut word = "filtered";
     for item in &decision.items {
@@ -189,7 +193,8 @@ fn explain_event(outcome: &mut Outcome, document: &Document, decision: &Decision
         }));
     };
     for error in &decision.errors {
-        add(&error.field, error.message.clone(), true);
+        let is_error = true;
+        add(&error.field, error.message.clone(), is_error);
     }
     let item = decision.items.iter().min_by_key(|item| match item {
         Verdict::Dead(_) => 0,
@@ -202,14 +207,12 @@ fn explain_event(outcome: &mut Outcome, document: &Document, decision: &Decision
         Some(Verdict::Dead(letter)) => letter.message.clone(),
         Some(Verdict::Write(item)) => {
             let fields = serde_json::to_value(&item.spec).unwrap_or_default();
+            let is_error = false;
             for (name, value) in fields.as_object().into_iter().flatten() {
-                add(&format!("normalize.{name}"), display_value(value), false);
+                add(&format!("normalize.{name}"), display_value(value), is_error);
                 for (inner, value) in value.as_object().into_iter().flatten() {
-                    add(
-                        &format!("normalize.{name}.{inner}"),
-                        display_value(value),
-                        false,
-                    );
+                    let path = format!("normalize.{name}.{inner}");
+                    add(&path, display_value(value), is_error);
                 }
             }
             serde_saphyr::to_string(&item.spec).unwrap_or_default()

@@ -52,15 +52,16 @@ pub fn routes(events: Events, token: Token) -> Router {
         .with_state(events)
 }
 
-/// Returns the event that is appended to the journal to replay a dead letter. It is the dead letter's own event,
-/// but is processed by the Ingestor's settings whose digest is `spec`.
+/// Returns the event that is appended to the journal to replay a dead letter. It is a copy of the failed event, to be
+/// processed by the version of the Ingestor's spec that has the given digest.
 ///
-/// Where the key was reused, the event gets an id of its own: its Observation would otherwise have
-/// the name of the first payload's.
+/// If the event failed because its sender reused an event id for another payload, it gets a new id. Otherwise its
+/// Observation would have the same name as that of the first payload.
 #[must_use]
 pub fn replay_event(letter: &DeadLetter, spec: SpecDigest) -> Event {
     let event = &letter.event;
-    let event_id = if &*letter.letter.reason == KEY_REUSED {
+    let failure = &letter.letter;
+    let event_id = if &*failure.reason == KEY_REUSED {
         names::apart(&event.event_id, &event.payload.0).into()
     } else {
         Arc::clone(&event.event_id)
@@ -68,8 +69,7 @@ pub fn replay_event(letter: &DeadLetter, spec: SpecDigest) -> Event {
     Event {
         spec,
         event_id,
-        // A replay is asked for by name: it neither takes an idempotency key nor is refused for
-        // one.
+        // A replay is deliberate. Without an idempotency key, the journal can't refuse it as a repeated delivery.
         key: None,
         origin: Origin::Replay { letter: letter.id },
         ..event.clone()
@@ -100,6 +100,7 @@ impl IntoResponse for ErrorResponse {
 }
 
 impl Events {
+    /// Returns an Ingestor's UID, with its `namespace/name` if the journal still has its spec.
     fn identify_ingestor(&self, uid: &IngestorUid) -> wire::Whose {
         let name = self.journal.spec_in_force(uid).and_then(|spec| {
             let spec: DecisionSpec = serde_json::from_str(&spec.text).ok()?;
@@ -112,9 +113,10 @@ impl Events {
         }
     }
 
+    /// Reads the dead letter with the name `log/position/index` from the journal. Fails with 400 or 404.
     async fn find_letter(&self, name: &str) -> Result<DeadLetter, ErrorResponse> {
-        let id = name.parse::<wire::LetterName>()?;
-        self.journal.letter(id.0).await.ok_or_else(|| {
+        let wire::LetterName(id) = name.parse::<wire::LetterName>()?;
+        self.journal.letter(id).await.ok_or_else(|| {
             let hint = "its time may be over; `zen-fabric events list` shows all";
             let detail = format!("there is no dead letter {name}: {hint}");
             ErrorResponse(StatusCode::NOT_FOUND, detail)
@@ -122,6 +124,7 @@ impl Events {
     }
 }
 
+/// Answers `GET /tallies` with each Ingestor's event counts and the use of its quota ("share") of the journal.
 async fn tallies(State(events): State<Events>) -> Json<wire::Tallies> {
     let tallies = events.journal.tallies();
     let total = total(tallies.iter().map(|(_, tally)| *tally));
@@ -150,6 +153,7 @@ struct ListQuery {
     after: Option<String>,
 }
 
+/// Answers `GET /events` with one page of dead letters, which begins after the one that `after` names.
 async fn list(
     State(events): State<Events>,
     Query(query): Query<ListQuery>,
@@ -179,6 +183,7 @@ async fn list(
 
 type LetterPath = Path<(String, String, String)>;
 
+/// Answers with one dead letter and its request. A body that isn't UTF-8 is sent as base64.
 async fn show(
     State(events): State<Events>,
     Path((log, position, index)): LetterPath,
@@ -201,6 +206,7 @@ async fn show(
     }))
 }
 
+/// Appends a dead letter's event to the journal again, to be processed by its Ingestor's current spec.
 async fn replay(
     State(events): State<Events>,
     Path((log, position, index)): LetterPath,
@@ -218,6 +224,7 @@ async fn replay(
     let letter = events.find_letter(&name).await?;
     let uid = &letter.event.ingestor;
     let facts = events.facts.facts(uid);
+    // The gateway reports a generation only for Ingestors whose endpoint it serves.
     let is_routed = facts.is_some_and(|facts| facts.generation.is_some());
     let spec = events.journal.spec_in_force(uid).filter(|_| is_routed);
     let Some(spec) = spec else {
@@ -237,6 +244,7 @@ async fn replay(
     Ok((StatusCode::ACCEPTED, Json(replayed)))
 }
 
+/// Returns the HTTP error for a journal that has refused to replay the dead letter `name`.
 fn replay_error(name: &str, error: &AppendError) -> ErrorResponse {
     let status = match error {
         AppendError::AlreadyReplayed => {

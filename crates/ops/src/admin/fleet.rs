@@ -99,8 +99,8 @@ pub trait Fleet: Send + Sync + fmt::Debug + 'static {
     fn undrain(&self);
 }
 
-/// Returns the route `/fleet`, which anyone may read. Only callers that show `token` get the names of Ingestors,
-/// because these are of all tenants.
+/// Returns the route `/fleet`, which anyone may read. Only callers that send `token` get the names of Ingestors,
+/// because the list covers all tenants.
 pub fn open(fleet: Arc<dyn Fleet>, token: Token) -> Router {
     Router::new()
         .route("/fleet", get(status))
@@ -117,6 +117,8 @@ pub fn guarded(fleet: Arc<dyn Fleet>, token: Token) -> Router {
         .with_state(fleet)
 }
 
+/// Answers `GET /fleet`. The list of Ingestors in `sources.first` names tenants, so it is emptied for callers without
+/// the token.
 async fn status(
     State((fleet, token)): State<(Arc<dyn Fleet>, Token)>,
     request: Request,
@@ -141,8 +143,9 @@ async fn undrain(State(fleet): State<Arc<dyn Fleet>>) -> Json<Status> {
 // === merging ===
 
 impl Status {
-    /// Merges the answers of several replicas into one. The fields `gate` and `backlog` of each replica come from
-    /// its own answer, all else from the answer with the newest `ShardMap`. Returns `None` if there is no answer.
+    /// Merges the `/fleet` answers of several cores, or returns `None` if there are none. A core's `gate` (whether it
+    /// may write) and `backlog` come from its own answer. `waits` (reasons for not being ready) come from all answers.
+    /// All else comes from the answer with the newest `ShardMap`, which assigns the work to the cores.
     #[must_use]
     pub fn merged(answers: Vec<Self>) -> Option<Self> {
         let self_reports: BTreeMap<String, Member> = answers

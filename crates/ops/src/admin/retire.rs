@@ -70,16 +70,19 @@ pub fn routes(gateway: Arc<dyn Retiring>, token: Token) -> Router {
         .with_state(gateway)
 }
 
+/// Answers `GET /retire` with the progress of the gateway's retirement.
 async fn standing(State(gateway): State<Arc<dyn Retiring>>) -> Json<Retirement> {
     Json(gateway.standing())
 }
 
+/// Answers `POST /retire`: retires the gateway, so that it accepts no more events, unless `undo` takes that back.
+/// With `end`, the process also exits once its journal has no unprocessed events.
 async fn retire(
     State(gateway): State<Arc<dyn Retiring>>,
     Query(query): Query<RetireQuery>,
 ) -> Response {
     let result = if query.undo {
-        // Says whether there was anything to take back.
+        // In the answer to an undo, `retired` says whether the gateway was retired before.
         gateway.undo().map(|retired| Retirement {
             retired,
             ..gateway.standing()

@@ -69,6 +69,7 @@ impl Token {
         }
     }
 
+    /// Creates a random token and writes it to the file `path`.
     fn generate(path: &Path) -> Result<Self, FileError> {
         let mut random = [0_u8; 32];
         SysRng
@@ -130,12 +131,13 @@ impl Token {
         Ok((Self::from_text(read(name)?), read(URL_FILE)?))
     }
 
-    /// Returns the value of an `Authorization` header that shows this token.
+    /// Returns the value of an `Authorization` header with this token.
     #[must_use]
     pub fn bearer(&self) -> String {
         format!("Bearer {}", self.secret.expose_secret())
     }
 
+    /// Returns whether an `Authorization` header has this token or its alternative. Compares in constant time.
     fn accepts(&self, authorization: &[u8]) -> bool {
         let mut tokens = std::iter::once(&self.secret).chain(&self.alternative);
         tokens.any(|token| {
@@ -144,7 +146,7 @@ impl Token {
         })
     }
 
-    /// Returns whether a request shows this token.
+    /// Returns whether a request has this token in its `Authorization` header.
     #[must_use]
     pub fn is_shown(&self, request: &Request) -> bool {
         let authorization = request.headers().get(header::AUTHORIZATION);
@@ -197,13 +199,12 @@ pub async fn from_here(request: Request, next: Next) -> Response {
     }
 }
 
-/// Refuses a request that comes from this machine's loopback address for a host of the internet. A website sends
-/// such requests from the browser of somebody who forwards this port, once its name leads to that machine.
+/// Guards against DNS rebinding: refuses a request from a loopback address whose `Host` is a public DNS name. A
+/// website could otherwise point its name at 127.0.0.1 and read a forwarded admin port through the user's browser.
 pub async fn to_known_host(request: Request, next: Next) -> Response {
     let host = request.headers().get(header::HOST);
-    if refuse_unless_loopback(&request).is_some()
-        || host.is_none_or(|host| host.to_str().is_ok_and(is_private_host))
-    {
+    let is_remote = refuse_unless_loopback(&request).is_some();
+    if is_remote || host.is_none_or(|host| host.to_str().is_ok_and(is_private_host)) {
         return next.run(request).await;
     }
     let message =
@@ -211,7 +212,7 @@ pub async fn to_known_host(request: Request, next: Next) -> Response {
     (StatusCode::MISDIRECTED_REQUEST, message).into_response()
 }
 
-/// Returns whether a header `Host` has an address, or a name that nobody can have on the internet.
+/// Returns whether a `Host` header is an IP address, or a name that nobody can register in the public DNS.
 fn is_private_host(host: &str) -> bool {
     let Ok(host) = host.parse::<Authority>() else {
         return false;
@@ -224,7 +225,7 @@ fn is_private_host(host: &str) -> bool {
         || private_suffixes.iter().any(|suffix| name.ends_with(suffix))
 }
 
-/// Refuses a request unless it comes from a loopback address and shows the token.
+/// Refuses a request unless it comes from a loopback address and has the bearer token.
 pub async fn guard(State(token): State<Token>, request: Request, next: Next) -> Response {
     if let Some(refusal) = refuse_unless_loopback(&request) {
         return refusal;

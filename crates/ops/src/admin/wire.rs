@@ -30,6 +30,8 @@ impl FromStr for LetterName {
     }
 }
 
+/// Parses the name of a dead letter, such as `7f3a0c11/4711/0`: the journal's id in hex, the event's position in that
+/// journal, and the index of the failed item within the event.
 fn parse_name(text: &str) -> Option<LetterName> {
     let mut parts = text.split('/');
     let log = parts.next().filter(|log| log.len() == 8)?;
@@ -150,12 +152,14 @@ pub struct Problem {
 }
 
 impl Summary {
+    /// Converts the journal's summary of a dead letter into the admin port's JSON form.
     pub(super) fn new(letter: LetterSummary, ingestor: Whose) -> Self {
+        let failure = letter.letter;
         Self {
             id: LetterName(letter.id).to_string(),
             ingestor,
-            reason: letter.letter.reason.as_ref().to_owned(),
-            message: letter.letter.message,
+            reason: failure.reason.as_ref().to_owned(),
+            message: failure.message,
             at: rfc3339(letter.at),
             accepted_at: rfc3339(letter.accepted_at),
             event_id: letter.event_id.as_ref().to_owned(),

@@ -27,7 +27,7 @@ impl CoreAccount {
         let call = Call::new(Verb::Create, "own name", path).with(body.to_string());
         let review: Value = match call::send_for(client, call).await {
             Ok(review) => review,
-            // The API of `dev` has no users.
+            // The embedded API server of `zen-fabric dev` has no users, and refuses the review.
             Err(failure) if matches!(failure.cause.code(), Some(400..429)) => return Ok(None),
             Err(failure) => return Err(failure),
         };
@@ -41,16 +41,17 @@ impl CoreAccount {
         }))
     }
 
-    /// Returns the name of the account in the core's namespace that has the rights of a namespace's `account`
-    /// elsewhere.
+    /// Returns the name of the service account that a core impersonates when it acts for `namespace` outside of that
+    /// namespace, such as `zen-source.team-a`. This account is in the core's own namespace.
     #[must_use]
     pub fn elsewhere(account: &str, namespace: &str) -> String {
         format!("{account}.{namespace}")
     }
 }
 
-/// Returns the users as whom a core asks for objects outside of `namespace`, the first one that may. The last one is
-/// the namespace's own `account`, to which earlier releases granted such rights.
+/// Returns the service accounts that a core impersonates when it acts for `namespace` on objects outside of it, in
+/// the order in which they are tried. The first is `ACCOUNT.NAMESPACE` in the core's own namespace. The fallback is
+/// `account` in `namespace` itself, to which earlier releases granted such rights.
 #[must_use]
 pub fn users(core: Option<&CoreAccount>, account: &str, namespace: &str) -> Vec<String> {
     let user_name =

@@ -87,12 +87,15 @@ pub async fn send(client: &Client, call: Call) -> Result<Bytes, Failure> {
     send_as(client, call, &[]).await
 }
 
-/// Sends a request as [`send`] does, but impersonates the first of these users who may do it.
+/// Sends a request and returns the body of a 2xx answer. Impersonates each of `users` in turn until RBAC allows the
+/// request; with no users, it impersonates nobody.
 pub async fn send_as(client: &Client, call: Call, users: &[String]) -> Result<Bytes, Failure> {
     let response = exchange_in_time(client, &call, users).await?;
     Ok(response.into_body())
 }
 
+/// Sends a request and reads the whole answer within [`TIME_LIMIT`]. Any status but 2xx is a failure. `users` are
+/// impersonated in turn until RBAC allows the request.
 async fn exchange_in_time(
     client: &Client,
     call: &Call,
@@ -155,7 +158,7 @@ where
         .collect())
 }
 
-/// Does what [`send_for`] does, and also returns the server's time if the answer has a date.
+/// Sends a request, and returns the object in a 2xx answer with the server's time from the `Date` header.
 pub async fn send_for_dated<T: DeserializeOwned>(
     client: &Client,
     call: Call,
@@ -166,8 +169,8 @@ pub async fn send_for_dated<T: DeserializeOwned>(
     Ok((object, date::of(response.headers())))
 }
 
-/// Sends a request, and impersonates the first of these users who may do it, if any are given. Returns whatever the
-/// server answers, with the body unread.
+/// Sends a request and returns the answer, whatever its status, for the caller to read the body. Impersonates each of
+/// `users` in turn until RBAC allows the request; with no users, it impersonates nobody.
 pub async fn begin(
     client: &Client,
     call: &Call,
@@ -183,7 +186,8 @@ pub async fn begin(
         }
         let (head, body) = response.into_parts();
         let body = read_body(body).await?;
-        // An admission policy or a quota has other words, and would refuse the next user, too.
+        // RBAC's 403 says `User "x" cannot get …`. A 403 of an admission policy or a quota doesn't, and the next user
+        // would get it, too.
         if !String::from_utf8_lossy(&body).contains(" cannot ") {
             return Ok(Response::from_parts(head, Body::from(body)));
         }
@@ -191,6 +195,7 @@ pub async fn begin(
     begin_as(client, call, Some(last_user)).await
 }
 
+/// Sends one request, impersonating `user` if given, and returns the answer with its body unread.
 async fn begin_as(
     client: &Client,
     call: &Call,
@@ -230,7 +235,7 @@ pub async fn read_within(mut body: Body, max_bytes: usize) -> Result<Option<Byte
     Ok(Some(buffer.freeze()))
 }
 
-/// Encodes a byte for the query of a URL, such as `%20`.
+/// Percent-encodes a byte for the query of a URL, such as `%20`. Unreserved characters stay as they are.
 pub fn percent(byte: u8) -> String {
     if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
         char::from(byte).to_string()
@@ -239,6 +244,7 @@ pub fn percent(byte: u8) -> String {
     }
 }
 
+/// Converts an error of the `kube` client. Any error without a `Status` counts as an unreachable server.
 fn cause_of(error: kube::Error) -> Cause {
     match error {
         // A layer of the client, such as an authentication plugin, answered in the server's place.
@@ -262,6 +268,7 @@ fn with_sources(error: &dyn std::error::Error) -> String {
     text
 }
 
+/// Returns the seconds in the `Retry-After` header. A date there is ignored.
 pub fn retry_after(headers: &HeaderMap) -> Option<u64> {
     let value = headers.get(header::RETRY_AFTER)?;
     value.to_str().ok()?.trim().parse().ok()

@@ -85,10 +85,10 @@ pub fn in_cluster() -> Result<(Client, String), Error> {
 
 /// Builds a client from `config`, with the client's own retry switched off.
 pub fn from_config(mut config: Config) -> Result<Client, Error> {
-    // A retry below the engine would hide 429 and 503 from its pacing, and answer late.
+    // Callers slow down when they get 429 or 503. Retries in the client would hide these answers and add delay.
     config.default_retry = false;
     config.read_timeout = Some(READ_TIMEOUT);
-    // The time runs from the request, and not from when its connection became idle.
+    // The read timeout counts from the request, and not from when its connection became idle.
     config.reset_reader_on_write = true;
     let server = config.cluster_url.to_string();
     let builder = ClientBuilder::try_from(config).map_err(|source| Error::Build {

@@ -27,7 +27,7 @@ pub fn parse(text: &[u8]) -> Option<Millis> {
 pub async fn ask(client: &Client, clock: &dyn Clock) -> Option<Reading> {
     let request = Request::get("/version")
         .header(header::CONNECTION, "close")
-        // A stored answer would show when it was stored.
+        // An answer from a proxy's cache would have an old `Date`.
         .header(header::CACHE_CONTROL, "no-cache")
         .body(Body::empty())
         .ok()?;

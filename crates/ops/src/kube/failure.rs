@@ -74,8 +74,8 @@ pub const LONGEST_MESSAGE: usize = 1_024;
 impl Cause {
     /// Creates the cause of a failed request from the API server's answer, which has an error status.
     ///
-    /// `retry_after` is the answer's `Retry-After` in seconds, which priority and fairness sends with a
-    /// body that is no `Status`.
+    /// `retry_after` is the `Retry-After` header in seconds. It is needed because API Priority and Fairness answers in
+    /// plain text, and not with a `Status` that has the delay.
     #[must_use]
     pub fn from_answer(code: u16, retry_after: Option<u64>, body: &[u8]) -> Self {
         let status = serde_json::from_slice(body)
@@ -122,8 +122,8 @@ const VALUE_MARKER: &str = " value: ";
 /// Longest text between braces, in bytes, that is surely no object. It may be a regular expression or an example.
 const MAX_HARMLESS_BRACES: usize = 200;
 
-/// Replaces texts and objects that an API server's message quotes by `…`: they may have passwords in them, and the
-/// message goes into statuses, logs and chats. Paths, numbers and reasons stay.
+/// Redacts the strings and objects that an API server's error quotes, as in `Invalid value: "…"`. They may contain
+/// passwords, and the message goes into statuses, logs and chats. Field paths, numbers and reasons stay.
 fn without_values(message: &str) -> String {
     let mut redacted = String::with_capacity(message.len());
     let mut rest = message;
@@ -148,8 +148,8 @@ fn without_values(message: &str) -> String {
     redacted
 }
 
-/// Returns the length of the value at the beginning of `text`, as JSON or in Go's syntax. What follows it is `: ` and
-/// the reason, or the next error of a list.
+/// Returns the length of the JSON or Go value at the start of `text`, a part of an API server's validation error. The
+/// value ends at the first `:`, `,` or `]` outside of strings and brackets.
 fn value_length(text: &str) -> usize {
     let (mut depth, mut in_string, mut is_escaped) = (0_usize, false, false);
     for (index, byte) in text.bytes().enumerate() {

@@ -56,8 +56,11 @@ pub enum Approvals {
     },
 }
 
-/// Returns whether the API server checks who approves a remediation. An API server that doesn't support admission
-/// policies counts as one that checks: only `dev` has such a server, and its one user may approve everything.
+/// Returns whether, and since when, the admission policy [`APPROVAL`] checks who approves a remediation. The policy
+/// counts as active a short delay after both it and its binding were created.
+///
+/// An API server without support for admission policies counts as one that has always checked. Only `zen-fabric dev`
+/// has such a server, and its one user may approve everything.
 pub async fn approvals(client: &Client) -> Result<Approvals, Failure> {
     let mut since = Millis(i64::MIN);
     let mut policy = String::new();
@@ -69,6 +72,7 @@ pub async fn approvals(client: &Client) -> Result<Approvals, Failure> {
             }
             break;
         };
+        // The UID is that of the policy, which comes before its binding in `KINDS`.
         if policy.is_empty() {
             policy = object.metadata.uid.unwrap_or_default();
         }
@@ -79,11 +83,13 @@ pub async fn approvals(client: &Client) -> Result<Approvals, Failure> {
     Ok(Approvals::CheckedSince { since, policy })
 }
 
+/// Returns whether the API server serves the API group of admission policies.
 async fn supports_policies(client: &Client) -> Result<bool, Failure> {
     let group: Option<IgnoredAny> = get(client, "/apis/admissionregistration.k8s.io", "v1").await?;
     Ok(group.is_some())
 }
 
+/// Reads `path/name` from the API of admission policies. Returns `None` for a 404.
 async fn get<T: DeserializeOwned>(
     client: &Client,
     path: &str,
@@ -97,7 +103,8 @@ async fn get<T: DeserializeOwned>(
     }
 }
 
-/// Returns whether the API server has the admission policy [`POLICY`] and its binding.
+/// Returns whether the API server has both the admission policy [`POLICY`], which refuses status writes of replaced
+/// cores, and its binding.
 pub async fn is_there(client: &Client) -> Result<bool, Failure> {
     for kind in KINDS {
         let uri = format!("{}/{POLICY}", collection(kind));

@@ -44,6 +44,7 @@ where
     B: Body<Data = Bytes> + Unpin,
     B::Error: Into<Error>,
 {
+    /// Creates a reader of the lines of an HTTP body. By default, a line over the length limit is an error.
     pub fn new(body: B) -> Self {
         Self {
             body,
@@ -100,14 +101,15 @@ where
                 self.buffer.clear();
             }
             self.scanned = self.buffer.len();
+            // The buffer has no line end, and the line is too long already.
             if self.scanned > self.max_bytes {
                 if self.overflow == Overflow::Fail {
                     return Err(TooLong(self.max_bytes).into());
                 }
                 let mut line = std::mem::take(&mut self.buffer);
                 self.scanned = 0;
-                (self.is_cut, self.skip_to_line_end) =
-                    (truncate_at_char(&mut line, self.max_bytes), true);
+                self.is_cut = truncate_at_char(&mut line, self.max_bytes);
+                self.skip_to_line_end = true;
                 return Ok(Some(line));
             }
             let Some(frame) = self.body.frame().await else {
@@ -116,6 +118,7 @@ where
                 if !has_last_line {
                     return Ok(None);
                 }
+                // With a line end added, the next round returns the last line.
                 self.buffer.extend_from_slice(b"\n");
                 continue;
             };

@@ -50,8 +50,8 @@ impl<K> Default for Trouble<K> {
 }
 
 impl Trouble {
-    /// Logs why the watch of `resource` is interrupted, unless that was logged a short while ago. Returns how long to
-    /// wait beyond the usual pause.
+    /// Logs why the watch of `resource` is interrupted, unless that was logged a short while ago. Returns an extra
+    /// delay on top of the usual backoff, which is zero unless the CRD is missing (404).
     pub fn interrupted(
         &mut self,
         resource: &str,
@@ -74,8 +74,8 @@ impl Trouble {
 }
 
 impl<K: PartialEq> Trouble<K> {
-    /// Returns whether to log a failure that has happened `now`. It is logged if it differs from the last one, and
-    /// again after a while if it goes on.
+    /// Records a failure, and returns whether to log it. A failure is logged if its kind is new, or if there was none
+    /// for `RECOVERED_AFTER`. A failure that keeps repeating is logged at doubling intervals.
     pub fn is_news(&mut self, kind: K, now: Instant) -> bool {
         let elapsed = |then| now.saturating_duration_since(then);
         if let Some(last) = &mut self.0
@@ -99,8 +99,8 @@ impl<K: PartialEq> Trouble<K> {
     }
 }
 
-/// Logs a failed watch if only people can fix the cause, and returns false for any other failure. Refused
-/// credentials are logged once for all watches of the process, because all have the same.
+/// Logs advice for a watch that failed with a status that an operator must fix (401, 403 or 404), and returns whether
+/// it was such a status. A 401 is throttled across all watches of the process, because they share their credentials.
 pub fn tell(resource: &str, code: Option<u16>, now: Instant) -> bool {
     static CREDENTIALS: Mutex<Trouble<()>> = Mutex::new(Trouble(None));
     let Some(explanation) = explained(resource, code) else {
@@ -128,7 +128,7 @@ pub fn code(error: &watcher::Error) -> Option<u16> {
     }
 }
 
-/// Explains a failed watch to the operator, if only people can fix the cause.
+/// Returns advice for a watch that failed with the HTTP status `code`, if an operator must fix the cause.
 #[must_use]
 pub fn explained(what: &str, code: Option<u16>) -> Option<String> {
     match code? {

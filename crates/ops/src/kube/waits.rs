@@ -30,19 +30,19 @@ impl Default for Waits {
 impl Iterator for Waits {
     type Item = Duration;
 
+    /// Returns the delay before a failed watch is retried, and doubles the following one up to `MAX_WAIT`.
     fn next(&mut self) -> Option<Duration> {
         let wait = self.next;
         self.next = (wait * 2).min(MAX_WAIT);
         self.events_since_error = 0;
-        // A quarter of jitter, so that many processes don't come back at one moment.
+        // Jitter takes off up to 25%, so that many processes don't reconnect at the same moment.
         Some(wait.mul_f64(0.75 + 0.25 * rand::random::<f64>()))
     }
 }
 
 impl Backoff for Waits {
-    /// Makes the next wait the shortest one again, but only from the second event of the watch after an error. The
-    /// first event proves nothing: a watch of the `kube` crate begins with the event `Init`, before it has sent any
-    /// request.
+    /// Resets the backoff, but only from the second watch event after an error; `kube` calls this for every event.
+    /// The first event doesn't prove a recovery, because a watcher emits `Init` before it has sent any request.
     fn reset(&mut self) {
         self.events_since_error = self.events_since_error.saturating_add(1);
         if self.events_since_error > 1 {

@@ -16,6 +16,7 @@ pub struct Gates {
 }
 
 impl Gates {
+    /// Creates the metric `ready`, with one series for each readiness check ("gate") of `/readyz`.
     pub fn new(readiness: Readiness) -> prometheus::Result<Self> {
         let help = "Whether this part of the process is ready; /readyz says why not";
         let ready = IntGaugeVec::new(Opts::new("ready", help), &["gate"])?;
@@ -28,6 +29,7 @@ impl Collector for Gates {
         self.ready.desc()
     }
 
+    /// Sets each readiness check's series to 1 if it passes, else to 0.
     fn collect(&self) -> Vec<MetricFamily> {
         for (gate, shut_reason) in self.readiness.gates() {
             self.ready

@@ -71,6 +71,7 @@ const SIZES: [(&str, &str); 17] = [
 ];
 
 impl JournalMetrics {
+    /// Creates the gauges of a journal. An event's "end" is its outcome, such as observed or filtered.
     pub fn new(journal: Arc<dyn Journal>) -> prometheus::Result<Self> {
         let accepted = Opts::new("events_accepted", "Accepted events, by origin");
         let ended = Opts::new("events_ended", "Events that have an end, by end");
@@ -98,6 +99,7 @@ impl Collector for JournalMetrics {
         self.collectors().flat_map(Collector::desc).collect()
     }
 
+    /// Sets all gauges from the journal's current statistics and its event counts, summed over all Ingestors.
     fn collect(&self) -> Vec<MetricFamily> {
         let sum = total(self.journal.tallies().into_iter().map(|(_, tally)| tally));
         for (origin, count) in [("request", sum.requests), ("replay", sum.replays)] {
@@ -114,6 +116,7 @@ impl Collector for JournalMetrics {
             self.ended.with_label_values(&[end]).set(float(count));
         }
         let stats = self.journal.stats();
+        // The order is that of the names in `PLAIN_GAUGES`.
         let sizes = [
             float(sum.backlog),
             float(sum.backlog_bytes),

@@ -25,8 +25,7 @@ pub fn traceparent(head: &Parts) -> Option<&str> {
 
 /// Creates a request's span, as a child of the span that the sender's `traceparent` names.
 ///
-/// It is disabled when traces go nowhere, like every span that is made here, and then costs a
-/// branch.
+/// If no trace collector is configured, the span is disabled and costs almost nothing.
 #[must_use]
 pub fn request_span(head: &Parts) -> Span {
     let span = info_span!(
@@ -54,7 +53,7 @@ pub fn answered(span: &Span, status: StatusCode, refusal: Option<&'static str>) 
     }
 }
 
-/// Records on a request's tracing span which event the request brought.
+/// Records the Ingestor's UID and the event's id on the tracing span of a request.
 pub fn brought(span: &Span, ingestor: &str, event_id: &str) {
     if !span.is_disabled() {
         span.set_attribute("zen.ingestor.uid", ingestor.to_owned());
@@ -119,6 +118,7 @@ pub fn carry_on(span: &Span, traceparent: Option<&str>) -> Option<String> {
         .map(str::to_owned)
 }
 
+/// Makes `span` a child of the span that a W3C `traceparent` names. Ignores a missing or malformed one.
 fn set_parent(span: &Span, traceparent: Option<&str>) {
     if let Some(parent) = traceparent.and_then(parse_traceparent)
         && let Err(error) = span.set_parent(Context::new().with_remote_span_context(parent))

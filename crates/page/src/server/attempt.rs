@@ -43,7 +43,8 @@ struct AttemptResult {
     outcome: trial::Outcome,
 }
 
-/// Tries the mapping in the request on some of the Ingestor's events, and answers with the results.
+/// Answers `POST /page/try`: dry-runs the mapping that the user has edited on a sample of the Ingestor's events, and
+/// compares it with the mapping in force. Only one dry run takes place at a time.
 pub(super) async fn attempt(
     State(page): State<Arc<Page>>,
     Json(request): Json<Attempt>,
@@ -80,8 +81,8 @@ pub(super) async fn attempt(
 }
 
 impl Page {
-    /// Returns the id under which the payload of the event that the user chose is found. If the payload was too large
-    /// to be kept with the recent events, that is the id of the event's dead letter, if it has one.
+    /// Returns an id by which the payload of the chosen event can be loaded. That is `chosen` itself, unless the
+    /// payload was too large for memory and the event has an unreplayed dead letter: then it is that dead letter's id.
     fn id_with_payload(&self, chosen: String) -> String {
         let recent = chosen.parse().ok().and_then(|id| self.recent.get(id));
         let large = recent.filter(|entry| !entry.kept.has_payload);
@@ -90,8 +91,9 @@ impl Page {
         letter.map_or(chosen, |id| LetterName(id).to_string())
     }
 
-    /// Returns the ids of all dead letters of an Ingestor, and events on which to try a changed mapping: the one that
-    /// the user chose, dead letters, because somebody wants to fix them, and the newest ones.
+    /// Returns the ids of an Ingestor's unreplayed dead letters, and a sample of its events, each with its id, for a
+    /// dry run of a mapping. Up to half of the sample are dead letters, and the rest are recent events. `chosen` is the
+    /// id of a recent event or of a dead letter, which is preferred to all others.
     async fn sample_events(
         &self,
         ingestor: &str,
@@ -105,7 +107,7 @@ impl Page {
         let mut recent = self.recent.newest(ingestor, usize::MAX);
         recent.retain(|entry| entry.kept.has_payload);
         let chosen_letter = chosen.parse::<LetterName>().ok().map(|name| name.0);
-        // The sort keeps the order of the others.
+        // This stable sort moves the chosen event to the front, so that `truncate` below keeps it.
         recent.sort_by_key(|entry| entry.id.to_string() != chosen);
         let is_chosen = |entry: &&Entry| entry.id.to_string() == chosen;
         let chosen_entry = recent.first().filter(is_chosen);
