@@ -83,7 +83,7 @@ impl ConditionState {
     }
 }
 
-/// Returns the conditions of a Destination or a rule, which has the conditions `old` so far.
+/// Returns the conditions `Accepted` and `Ready`. Each keeps its transition time from `old` if its status is the same.
 pub(crate) fn accepted_and_ready(
     accepted: &ConditionState,
     ready: &ConditionState,

@@ -86,8 +86,8 @@ impl fmt::Debug for Context {
 }
 
 impl Context {
-    /// Asks the API server for this core's service account, until it answers or the core stops. Work for a namespace
-    /// outside of it begins after that.
+    /// Asks the API server for this core's service account, and retries until it answers or the core stops.
+    /// Controllers need the account before they act for one namespace in another.
     pub(crate) async fn load_core_account(&self) {
         let asking = self.account.get_or_init(async || {
             loop {
@@ -127,8 +127,8 @@ impl Context {
         }
     }
 
-    /// Waits until a controller has to check its loops: for `event`, or else for a moment. Breaks when the core
-    /// shuts down.
+    /// Waits for `event`, or at most `RESYNC_EVERY`, after which a controller reconciles its loops. Breaks when the
+    /// core shuts down.
     pub(crate) async fn next_resync<T>(
         &self,
         event: impl Future<Output = Option<T>>,

@@ -65,8 +65,9 @@ impl GatewayChoice {
         self.log
     }
 
-    /// Returns the gateway that gets the next events. It is another one than before only if `may_move` confirms that
-    /// the status has the current position. Otherwise the second journal could get events that the first one has.
+    /// Returns the gateway for the next events: the same as before (`log` is its journal's id), else one chosen by
+    /// rendezvous hashing. A failover waits for `FAILOVER_AFTER`, and until `may_fail_over` confirms that the status has
+    /// the current position. Otherwise the second journal could get events that the first one has.
     pub(crate) fn choose(
         &mut self,
         context: &Context,
@@ -101,7 +102,7 @@ impl GatewayChoice {
         Ok(other)
     }
 
-    /// Processes a journal's refusal of the source's events, and returns what the source has to wait for.
+    /// Converts a gateway's refusal into the source's error. A closing or outdated gateway is avoided for a while.
     pub(crate) fn on_rejection(
         &mut self,
         context: &Context,
@@ -114,7 +115,7 @@ impl GatewayChoice {
             NotTaken::Unsupported | NotTaken::Closing => {
                 self.avoided.insert(log, until);
                 if self.is_too_old {
-                    // It has none of the events.
+                    // A gateway that is too old has stored no events, so another one may be chosen at once.
                     self.log = None;
                     return Trouble::OldGateway(error.to_string());
                 }
@@ -129,14 +130,14 @@ impl GatewayChoice {
     }
 }
 
-/// Returns whether a gateway knows the Ingestor's current spec. If the Ingestor now follows other objects, their
-/// events must not become Observations by the rules for the former ones.
+/// Returns whether a gateway has loaded the Ingestor's current spec, by the gateway's last report. If the Ingestor now
+/// follows other objects, their events must not be mapped by the old spec.
 pub(crate) fn is_up_to_date(gateway: &dyn Gateway, uid: &IngestorUid, ingestor: &Ingestor) -> bool {
     let Some(facts) = gateway.facts(uid) else {
         return false;
     };
     match &facts.refused {
-        // A gateway of an earlier release finds no source that it knows, and will say so itself.
+        // An older gateway rejects the spec, since it doesn't know this kind of source. The append will report that.
         Some(Refusal::Configuration(_)) => true,
         Some(Refusal::Expression(_)) => false,
         None => facts.generation == ingestor.metadata.generation,
@@ -190,7 +191,7 @@ pub(crate) fn line_event(uid: &IngestorUid, line: Line) -> Sourced {
     event(uid, id, LINE_KEY_WINDOW, headers, line.text)
 }
 
-/// Returns an event with a key by which a journal recognises a repetition within `window`.
+/// Returns an event with a key by which a journal recognises a repetition within `dedup_window`.
 fn event(
     uid: &IngestorUid,
     id: String,

@@ -124,14 +124,16 @@ impl Cache {
                     Ok(ingestor) => ingestor.metadata.uid,
                     Err(invalid) => invalid.metadata.uid,
                 };
-                let uid = uid.map(|uid| IngestorUid(uid.into()));
-                let uid = uid.inspect(|uid| self.index.remove(uid));
-                uid.into_iter().collect()
+                let Some(uid) = uid else { return Vec::new() };
+                let uid = IngestorUid(uid.into());
+                self.index.remove(&uid);
+                vec![uid]
             }
         }
     }
 
-    /// Stores an Ingestor. Returns the previous one of the same name, if the watch left out its deletion.
+    /// Stores an Ingestor, during a relist in the pending list. Returns the UID of a previous Ingestor of the same
+    /// name, if the watch left out its deletion.
     fn put(&mut self, object: DeserializeGuard<Ingestor>) -> Option<IngestorUid> {
         match object.0 {
             Ok(ingestor) => {
@@ -187,7 +189,7 @@ impl Namespaces {
     pub fn apply(&self, event: Event<PartialObjectMeta<Namespace>>) {
         let mut uids = self.uids.write();
         match event {
-            // One that is missing is asked for; so nothing is lost by beginning anew.
+            // Clearing is safe: on a cache miss, the engine reads the namespace from the API server.
             Event::Init => uids.clear(),
             Event::InitDone => {}
             Event::Apply(namespace) | Event::InitApply(namespace) => {
@@ -197,7 +199,9 @@ impl Namespaces {
                 }
             }
             Event::Delete(namespace) => {
-                namespace.metadata.name.map(|name| uids.remove(&name));
+                if let Some(name) = namespace.metadata.name {
+                    uids.remove(&name);
+                }
             }
         }
     }

@@ -59,8 +59,8 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
         Some(&self.running.get(key)?.version)
     }
 
-    /// Runs `work` until it ends. `work` gets the token that is cancelled when the loop has to stop, and what
-    /// [`Self::wake`] notifies.
+    /// Spawns `work` as the loop of the object `key` in this `version`. `work` gets a token that is cancelled when the
+    /// loop has to stop, and the `Notify` that [`Self::wake`] triggers.
     pub(crate) fn start<F>(
         &mut self,
         key: K,
@@ -102,7 +102,7 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
         wanted
     }
 
-    /// Forgets the loops that have ended by themselves, as after a panic, and may start again. Returns their objects.
+    /// Removes the loops that have ended by themselves, as after a panic, and may restart now. Returns their keys.
     pub(crate) fn take_ended(&mut self, now: Instant) -> Vec<K> {
         let may_restart = |running: &Running<V>| {
             let age = now.saturating_duration_since(running.started_at);

@@ -34,7 +34,7 @@ pub(crate) fn feed(scope: Scope, progress: Progress) -> Feed {
     Feed::new(following, progress)
 }
 
-/// Returns the position of an object's last change. A new loop begins with the Observations that are made after it.
+/// Returns an object's `resourceVersion` as a watch position. A new Destination or rule begins to watch there.
 pub(crate) fn position_of(meta: &ObjectMeta) -> Option<WatchPosition> {
     let version = meta.resource_version.as_ref()?;
     version.parse().ok().map(WatchPosition::After)

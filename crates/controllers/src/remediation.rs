@@ -133,6 +133,7 @@ fn changed_namespace(event: &Event<Meta>) -> WatchUpdate {
     })
 }
 
+/// Returns the loops that the cluster needs: one for each namespace with remediations, and one for each readable rule.
 fn wanted_loops(remediations: &[Arc<Meta>], rules: &[Arc<Rule>]) -> WantedLoops {
     let namespaces = remediations.iter().filter_map(|remediation| {
         let namespace = remediation.metadata.namespace.clone()?;
@@ -176,7 +177,8 @@ fn reconcile(
     });
     let now = context.clock.instant();
     for (key, uid) in loops.reconcile(owned_loops.collect(), now) {
-        let (context, rule) = (Arc::clone(context), wanted.get(&key).cloned().flatten());
+        let context = Arc::clone(context);
+        let rule = wanted.get(&key).cloned().flatten();
         let (LoopKey::Namespace(namespace) | LoopKey::Rule(namespace, ..)) = key.clone();
         loops.start(key, uid.clone(), now, |stop, wake| async move {
             let work = match rule {

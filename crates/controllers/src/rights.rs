@@ -75,9 +75,9 @@ pub fn source_yaml(
     )
 }
 
-/// Returns the YAML of a role with these rules and of its binding to a service account, in `role_namespace` or
-/// everywhere. Outside of its own namespace (`home`), the account is one in the core's namespace, which the core has
-/// to be allowed to impersonate. `denied` says what is missing, such as `list pods in namespace a`.
+/// Returns the YAML of a Role in `role_namespace`, or else of a `ClusterRole`, and of its binding to a service account.
+/// Rights outside of the account's own namespace go to a stand-in account in the core's namespace, and the YAML also
+/// lets the core impersonate it. `denied` says what is missing, such as `list pods in namespace a`.
 pub(crate) fn grant_yaml(
     denied: &str,
     (home, account, core): (&str, &str, Option<&CoreAccount>),
@@ -85,7 +85,7 @@ pub(crate) fn grant_yaml(
     role_namespace: Option<&str>,
     rules: &str,
 ) -> String {
-    // Accounts of several namespaces may have the same rights at one place.
+    // Accounts of several namespaces may be bound to the same role, so a foreign binding's name has a prefix.
     let is_at_home = role_namespace == Some(home);
     let prefix = if is_at_home {
         String::new()

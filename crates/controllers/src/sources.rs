@@ -149,7 +149,7 @@ pub async fn manage(context: Arc<Context>, sources: Arc<Sources>) {
 }
 
 impl Manager {
-    /// Begins or stops to follow objects and logs, for Ingestors that have changed or moved between cores.
+    /// Starts or stops the sources of Ingestors that have changed or moved between cores, and restarts ended ones.
     fn reconcile(&mut self) {
         let owned_before = std::mem::replace(&mut self.owned, self.context.ownership.owned());
         let moved_buckets = &owned_before ^ &self.owned;
@@ -174,7 +174,7 @@ impl Manager {
         self.sources.metrics.running.set(running);
     }
 
-    /// Starts or stops the source of an Ingestor on this core, if that is due.
+    /// Starts or stops an Ingestor's source on this core. A change of the source's settings (their digest) restarts it.
     fn reconcile_source(&mut self, uid: &IngestorUid) {
         let is_owned = self.owned.contains(&Bucket::of(uid));
         let ingestor = self.context.ingestors.get(uid).filter(|_| is_owned);
@@ -193,8 +193,8 @@ impl Manager {
         let now = self.context.clock.instant();
         self.loops
             .start(uid.clone(), digest.clone(), now, |stop, _| {
-                let digest = (&*ingestor, &*digest);
-                let source = run::Source::new(context, sources, uid.clone(), digest, stop.clone());
+                let spec = (&*ingestor, &*digest);
+                let source = run::Source::new(context, sources, uid.clone(), spec, stop.clone());
                 async move {
                     if let Some(source) = source {
                         stop.run_until_cancelled(source.run()).await;

@@ -31,7 +31,7 @@ pub const fn verdict(status: u16) -> Verdict {
     }
 }
 
-/// Returns for how long a receiver's answer postpones the next message, if it does.
+/// Returns the delay that a receiver asks for: its `Retry-After`, but at least `GONE_DELAY` after 410 Gone.
 #[must_use]
 pub fn postponed(status: u16, retry_after: Option<Duration>) -> Option<Duration> {
     if status == 410 {

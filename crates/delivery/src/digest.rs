@@ -36,8 +36,8 @@ impl Digest {
         self.shown.iter().map(|item| item.body.len()).sum()
     }
 
-    /// Adds an Observation. If there are more than the message shows, ends come last: the number of the others then
-    /// says how much has begun.
+    /// Adds an Observation to a chat message, sorted by severity. Those that don't fit are only counted. If there are
+    /// too many, resolved alerts sort last, so that new alerts are shown first.
     pub(crate) fn add(&mut self, item: Item) {
         self.shown.push(item);
         let is_long = self.len() > MAX_SHOWN as u64;
@@ -50,8 +50,8 @@ impl Digest {
         }
     }
 
-    /// Removes the last Observation from those that the message shows, and only counts it. Returns false if it is
-    /// the only one, which stays.
+    /// Moves the last shown Observation into the counts of omitted ones, where a resolved alert counts as `Info`.
+    /// Returns false if it is the only one, which stays.
     pub(crate) fn omit_last(&mut self) -> bool {
         if self.shown.len() < 2 {
             return false;

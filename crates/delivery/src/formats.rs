@@ -84,7 +84,8 @@ struct Entry {
 }
 
 impl Entry {
-    /// Returns what a message with `count` Observations says about this one.
+    /// Creates the title, links and detail lines of one Observation in a chat message. The message's budget for
+    /// details is split evenly among its `count` Observations.
     fn new(item: &Item, count: usize, style: Style<'_>) -> Self {
         let observation = item.observation().ok().filter(|_| !style.is_plain);
         let spec = observation.map(|observation| observation.spec);
@@ -123,7 +124,8 @@ impl Entry {
     }
 }
 
-/// Creates a chat message of at most `max_bytes`. A larger one shows fewer Observations, and at last no texts of senders.
+/// Renders a chat message of at most `max_bytes`. While it is too large, the last Observation is omitted. If a single
+/// one is still too large, the texts that its sender wrote are left out.
 fn shrink_to_fit(
     digest: &Digest,
     max_bytes: usize,
@@ -139,7 +141,8 @@ fn shrink_to_fit(
         if style.is_plain || json.to_string().len() <= max_bytes {
             return json;
         }
-        style.is_plain = !digest.omit_last();
+        let has_omitted = digest.omit_last();
+        style.is_plain = !has_omitted;
     }
 }
 
@@ -241,7 +244,8 @@ fn affected_resource(spec: &ObservationSpec) -> Option<String> {
     Some(prefix.unwrap_or_default() + name)
 }
 
-/// Returns what happened and to what, in one line.
+/// Returns an Observation's one-line title, such as `[high] disk_full: Disk is full (node-1)`. The resource's name is
+/// appended unless the text already has it. Without `spec`, the title has only severity and event type.
 #[must_use]
 pub fn title(item: &Item, spec: Option<&ObservationSpec>) -> String {
     let detail = |name: &&str| Some(one_line(spec?.details.get(*name)?.as_str()?));
@@ -255,7 +259,7 @@ pub fn title(item: &Item, spec: Option<&ObservationSpec>) -> String {
         severity_label(item.spec.severity)
     };
     let event_type = &item.spec.event_type;
-    // The event type of a beginning or an end mostly says only that.
+    // If an event has a text and says whether it has ended, its type is left out: it mostly repeats only that.
     let prefix = match (&text, item.spec.ended) {
         (Some(_), Some(_)) => format!("[{severity}] "),
         (None, _) if resource.is_none() => format!("[{severity}] {event_type}"),
@@ -275,7 +279,7 @@ pub fn title(item: &Item, spec: Option<&ObservationSpec>) -> String {
     truncate(&format!("{prefix}{text}{suffix}"), MAX_TITLE)
 }
 
-/// Returns whether a text has a name as a whole word: `webhook` doesn't name the resource `web`.
+/// Returns whether `text` contains `name` as a whole word: `webhook` doesn't contain the word `web`.
 fn has_word(text: &str, name: &str) -> bool {
     text.match_indices(name).any(|(start, _)| {
         let (before, rest) = text.split_at(start);
@@ -319,14 +323,14 @@ fn escape_for_slack(text: &str) -> String {
     text.replace('>', "&gt;")
 }
 
-/// Returns a URL as it can stand in a link of Slack. Some chats make Markdown of it, where a parenthesis would end it.
+/// Escapes a URL for a Slack link. Some chats convert the link to Markdown, where a parenthesis would end the URL.
 fn link_url(url: &str) -> String {
     let url = escape_for_slack(url);
     url.replace('(', "%28").replace(')', "%29")
 }
 
-/// Returns a text that neither Slack nor a chat that reads Markdown takes for markup: nothing in it calls people or
-/// leads anywhere.
+/// Escapes a text so that neither Slack nor a Markdown chat finds a mention or a link in it. An invisible character
+/// breaks up each sequence that could start one.
 fn without_markup(text: &str) -> String {
     let marks = ["@", "](", "][", "]:", "://", "www."];
     marks.iter().fold(escape_for_slack(text), |text, mark| {
@@ -335,7 +339,7 @@ fn without_markup(text: &str) -> String {
     })
 }
 
-/// Replaces control characters by spaces, such as the ends of lines.
+/// Trims a text, and replaces line breaks and other control characters by spaces.
 fn one_line(text: &str) -> String {
     let plain = |char: char| if char.is_control() { ' ' } else { char };
     text.trim().chars().map(plain).collect()

@@ -92,14 +92,14 @@ impl Item {
         created.map_or(0, Timestamp::as_millisecond)
     }
 
-    /// Returns through how many Destinations the event has come to this Observation.
+    /// Returns how many Destinations have already forwarded this event, by the annotation `zen.io/hops`.
     #[must_use]
     pub fn hops(&self) -> u32 {
         let hops = self.metadata.annotations.hops.as_deref();
         hops.and_then(|hops| hops.parse().ok()).unwrap_or_default()
     }
 
-    /// Returns whether the Observation tells that something is over.
+    /// Returns whether the Observation reports that something has ended, such as a resolved alert.
     const fn is_end(&self) -> bool {
         matches!(self.spec.ended, Some(true))
     }

@@ -140,7 +140,7 @@ impl<P: Clone> Outbox<P> {
         }
     }
 
-    /// Records that the queue now has all Observations up to `position` that this Destination is to get.
+    /// Appends a watch position to the queue. It is committed once all Observations before it are sent.
     pub fn mark_position(&mut self, position: P) {
         if matches!(self.queue.back(), Some(Entry::Position(_))) {
             self.queue.pop_back();
@@ -160,12 +160,13 @@ impl<P: Clone> Outbox<P> {
         self.retry_at.max(self.not_before).filter(|at| *at > now)
     }
 
-    /// Returns whether an Observation waits to be sent. Those in the message that is being sent don't count.
+    /// Returns whether an Observation is queued, or was refused and awaits a retry. Those in flight don't count.
     #[must_use]
     pub fn has_pending(&self) -> bool {
         !self.is_empty() || self.suspect.is_some()
     }
 
+    /// Returns whether no Observation is queued, neither singly nor in the next chat message. Positions don't count.
     fn is_empty(&self) -> bool {
         let is_item = |entry: &Entry<P>| matches!(entry, Entry::Item(_));
         self.digest.is_empty() && !self.queue.iter().any(is_item)
@@ -180,6 +181,7 @@ impl<P: Clone> Outbox<P> {
     #[must_use]
     pub fn is_due(&self, now: Instant) -> bool {
         let is_early = |at: Option<Instant>| at.is_some_and(|at| at > now);
+        // After a refusal, the next Observation skips the backoff: its answer shows whether the receiver refuses all.
         let is_backing_off = is_early(self.retry_at) && (self.suspect.is_none() || self.is_empty());
         self.has_pending()
             && self.in_flight.is_none()
@@ -192,6 +194,7 @@ impl<P: Clone> Outbox<P> {
         if !self.is_due(now) {
             return None;
         }
+        // A refused Observation is retried if no other one is queued.
         if self.is_empty()
             && let Some((message, _)) = self.suspect.take()
         {
@@ -210,8 +213,10 @@ impl<P: Clone> Outbox<P> {
         Some(digest)
     }
 
-    /// Processes the result of the message that is being sent; `answer` is the receiver's text. Returns the
-    /// Observation that is skipped because of this result, if any.
+    /// Processes the result of the message in flight; `answer` is the receiver's text.
+    ///
+    /// A refused batch is resent one by one. A single refused Observation is set aside. If the receiver accepts the
+    /// next one, the refused one is skipped and returned. If not, both are queued again.
     pub fn on_answer(
         &mut self,
         now: Instant,

@@ -60,10 +60,11 @@ impl Rules {
         })
     }
 
-    /// Decides whether to send an Observation. If the expression `when` fails, the Observation is sent, so that a
-    /// mistake in it hides no alert. The second value describes a mistake in an expression.
+    /// Decides whether to send an Observation. The second value is the error of a CEL expression, for the status. If
+    /// the filter `when` fails, the Observation is sent, so that a broken filter hides no alert.
     #[must_use]
     pub fn choose(&self, item: &Item) -> (Choice, Option<String>) {
+        // Severities sort from the most severe to the least.
         let is_severe = item.spec.severity <= self.min_severity;
         if !is_severe && (self.resolve_if.is_none() || !self.resolves(item)) {
             return (Choice::Skip, None);
@@ -121,7 +122,7 @@ impl Rules {
         }
     }
 
-    /// Returns the name of the PagerDuty incident to which an Observation belongs.
+    /// Returns the key of an Observation's PagerDuty incident: the result of `pagerDuty.key`, or else a default.
     #[must_use]
     pub fn incident(&self, item: &Item) -> String {
         let key = self.key.as_ref();
@@ -133,8 +134,8 @@ impl Rules {
             };
             let resource = serde_json::to_string(&spec.resource).unwrap_or_default();
             let has_name = spec.resource.as_ref().is_some_and(|it| it.name.is_some());
-            // An alert and its end mostly have different event types. Without a named resource, the source alone
-            // would make one incident of all its alerts.
+            // An alert and its resolution mostly differ in their event types, so the key leaves the type out. Without
+            // a named resource the type stays, or all alerts of the source would be one incident.
             let has_end = self.resolve_if.is_some() || item.spec.ended.is_some();
             if has_end && has_name {
                 format!("{}/{resource}", spec.source)

@@ -159,7 +159,7 @@ impl Feed {
             after_sweep: None,
             has_answered: false,
             server_version: 0,
-            // A source that begins now asks for no version that could be forgotten.
+            // A new source doesn't resume from an old version, so its first watch can't fail with 410 Gone.
             is_watch_granted: is_new,
             api_trouble: None,
             journal_trouble: None,
@@ -169,7 +169,7 @@ impl Feed {
         }
     }
 
-    /// Returns the next request for the API server, if one is due. There is no other before its answer is passed in.
+    /// Returns the next request for the API server, if one is due. Only one request is open at a time.
     pub fn next_request(&mut self, now: Instant) -> Option<Ask> {
         if let Step::Waiting(until) = self.step
             && until <= now
@@ -186,16 +186,22 @@ impl Feed {
                 Some(Ask::Watch(version))
             }
             // Pages are read one at a time: the objects of the last one must be on their way to the journal.
-            (Step::Continue, Some(WatchPosition::Within(list)))
-                if self.buffer.objects.is_empty() =>
-            {
-                Some(self.next_page_request(&list))
+            (Step::Continue, Some(WatchPosition::Within(list))) => {
+                let is_drained = self.buffer.objects.is_empty();
+                is_drained.then(|| self.next_page_request(&list))
             }
             (Step::Discover(verb), _) => {
                 self.step = Step::AwaitsDiscovery(verb);
                 Some(Ask::Find)
             }
-            _ => None,
+            (
+                Step::AwaitsDiscovery(_)
+                | Step::AwaitsEarlierPage
+                | Step::AwaitsAnswer
+                | Step::Watching { .. }
+                | Step::Waiting(_),
+                _,
+            ) => None,
         }
     }
 
@@ -230,10 +236,18 @@ impl Feed {
     /// Returns when to call `on_tick` and `next_request`, even if the API server sends nothing until then.
     #[must_use]
     pub fn next_wakeup(&self) -> Option<Instant> {
-        match (self.step, self.is_watch_granted) {
-            (Step::Waiting(until), _) => Some(until),
-            (Step::Watching { opened_at, .. }, false) => opened_at.checked_add(GRANTED_AFTER),
-            _ => None,
+        match self.step {
+            Step::Waiting(until) => Some(until),
+            Step::Watching { opened_at, .. } if !self.is_watch_granted => {
+                opened_at.checked_add(GRANTED_AFTER)
+            }
+            Step::GetVersion
+            | Step::Continue
+            | Step::Discover(_)
+            | Step::AwaitsDiscovery(_)
+            | Step::AwaitsEarlierPage
+            | Step::AwaitsAnswer
+            | Step::Watching { .. } => None,
         }
     }
 
@@ -249,7 +263,7 @@ impl Feed {
         &self.progress
     }
 
-    /// Returns whether the source is up to date, catches up, or is held up by some trouble.
+    /// Returns whether the source is starting, is up to date, is catching up, or is stalled by an error (`Stands`).
     #[must_use]
     pub fn standing(&self) -> FeedState {
         let trouble = self.api_trouble.as_ref().or(self.journal_trouble.as_ref());
@@ -261,7 +275,8 @@ impl Feed {
         }
     }
 
-    /// Processes the answer to [`Ask::GetVersion`]: the API server's current `resourceVersion`.
+    /// Processes the answer to [`Ask::Look`]: the API server's current `resourceVersion`. If that is lower than one
+    /// that was already seen, etcd was restored from a backup, and the source starts over.
     pub fn on_current_version(&mut self, now: Now, version: Version) {
         self.has_answered = true;
         self.server_version = version;
@@ -284,8 +299,10 @@ impl Feed {
     pub fn on_failure(&mut self, now: Now, failure: Failure, jitter: f64) {
         self.has_answered = true;
         self.is_watch_granted = false;
+        // A watch that stayed open for longer than the maximum backoff resets the backoff.
+        let (_, max_backoff) = API_BACKOFF;
         if let Step::Watching { opened_at, .. } = self.step
-            && now.instant.saturating_duration_since(opened_at) > API_BACKOFF.1
+            && now.instant.saturating_duration_since(opened_at) > max_backoff
         {
             self.api_failures = 0;
         }
@@ -296,7 +313,7 @@ impl Feed {
                 self.abandon_sweep(now);
             }
             Failure::Forgotten { token } => self.on_version_expired(now, token, jitter),
-            Failure::Denied { missing } => self.step = Step::Discover(missing),
+            Failure::Denied { missing: verb } => self.step = Step::Discover(verb),
             Failure::TooLong if self.page_limit > 1 => {
                 self.page_limit = (self.page_limit / PAGE_SHRINK_FACTOR).max(1);
                 self.step = Step::Continue;
@@ -317,7 +334,7 @@ impl Feed {
         }
     }
 
-    /// Processes the answer to [`Ask::Discover`]: whether the API server has the kind for which a request was denied.
+    /// Processes the answer to [`Ask::Find`], which tells whether a denied request lacked the RBAC right or the kind.
     pub fn on_discovery(&mut self, now: Now, discovery: Found) {
         let Step::AwaitsDiscovery(verb) = self.step else {
             return;
@@ -332,7 +349,8 @@ impl Feed {
         self.stall(now, trouble);
     }
 
-    /// Records that the journal has stored the batch, except for so many objects that are `too_large` for an event.
+    /// Records that the journal has stored the batch in flight, and adds it to the count of sent objects.
+    /// `too_large` is the number of objects that the journal left out because of their size.
     pub fn on_appended(&mut self, now: Now, too_large: u64) {
         if too_large > 0 {
             self.record_gap(now, Missed::TooLarge);
@@ -368,7 +386,7 @@ impl Feed {
     /// Records that changes were read up to `position`. It is committed once the journal has the buffered objects.
     fn advance_to(&mut self, now: Now, position: WatchPosition) {
         let time = match (&position, self.complete_at) {
-            // A list that catches up isn't complete before its end.
+            // During a relist after 410 Gone, changes are still missing, so the old time stays until the last page.
             (WatchPosition::Within(list), Some(time)) if list.above.is_some() => time,
             _ => now.wall,
         };
@@ -388,6 +406,7 @@ impl Feed {
         }
     }
 
+    /// Stores the checkpoint's position and time as the progress from which another core would continue.
     fn commit(&mut self, checkpoint: Option<Checkpoint>) {
         if let Some((position, time)) = checkpoint {
             (self.progress.place, self.progress.time) = (Some(position), Some(time));
@@ -411,7 +430,7 @@ impl Feed {
         self.progress.gap = Some(gap);
     }
 
-    /// Reports a trouble that only people can end, and waits before the next try.
+    /// Records an error that a person has to fix, such as a missing right, and waits before the next try.
     fn stall(&mut self, now: Now, trouble: Trouble) {
         self.api_trouble = Some(trouble);
         self.step = Step::Waiting(now.instant + STALLED_WAIT);

@@ -31,8 +31,8 @@ pub use position::{Following, Gap, Initial, List, Missed, Now, Progress, Scope, 
 /// Number of successive refusals of the journal from which the status reports them. One mostly ends by itself.
 const REPORT_REFUSALS_FROM: u32 = 2;
 
-/// Returns how long a source waits after so many `failures` in a row. The wait doubles, with a quarter of jitter,
-/// so that many sources don't come back at one moment.
+/// Returns the exponential backoff after `failures` in a row. `jitter`, from 0 to 1, shortens it by up to a quarter,
+/// so that many sources don't retry at the same moment.
 fn backoff(failures: u32, (min, max): (Duration, Duration), jitter: f64) -> Duration {
     let doubled = min.saturating_mul(1 << failures.saturating_sub(1).min(16));
     doubled.min(max).mul_f64(0.75 + 0.25 * jitter)

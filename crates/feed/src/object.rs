@@ -196,8 +196,8 @@ pub fn change(line: &[u8]) -> Result<WatchEvent, Unreadable> {
     })
 }
 
-/// Parses an object of a list or a watch. `list_fields` has fields that stand only once in a list, beside its objects,
-/// such as `kind`; they are added to the object if it lacks them.
+/// Parses an object of a list or a watch, and drops its `managedFields`. The items of a list may lack `apiVersion` and
+/// `kind`, so `list_fields` has the list's values, which are added where they are missing.
 fn object(raw: &RawValue, list_fields: &[(&str, Option<&str>)]) -> Result<Object, Unreadable> {
     let Fields(fields) = serde_json::from_str(raw.get())?;
     let has = |name: &str| fields.iter().any(|(field, _)| field == name);
@@ -228,7 +228,7 @@ fn object(raw: &RawValue, list_fields: &[(&str, Option<&str>)]) -> Result<Object
         gone: false,
         uid: meta.uid.ok_or(Unreadable::NoUid)?,
         version: parse_version(meta.resource_version.unwrap_or_default())?,
-        // Without the room that was meant for the managers: the object waits for the journal.
+        // Frees the capacity left over from `managedFields`, since the object may wait in memory for the journal.
         body: body.into_boxed_slice().into(),
     })
 }

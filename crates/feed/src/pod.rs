@@ -20,7 +20,7 @@ pub(crate) struct ContainerLog {
 impl ContainerLog {
     /// Returns whether a log line of this time can only come from the container's current run.
     pub(crate) fn is_from_current_run(&self, nanos: i64) -> bool {
-        // The beginning is given without its fraction of a second.
+        // `started_at` has whole seconds only, so a line of that same second may be from the previous run.
         self.started_at
             .is_some_and(|started_at| nanos.div_euclid(1_000_000_000) > started_at)
     }
@@ -85,7 +85,7 @@ pub(crate) struct PodLogs {
     pub(crate) containers: Vec<ContainerLog>,
 }
 
-/// Parses a Pod. Log lines become events if they were written from `since` on, in seconds since 1970.
+/// Parses a Pod's JSON, and returns the containers that may have log lines from `since` (Unix seconds) on.
 pub(crate) fn parse(body: &[u8], since: i64) -> Option<PodLogs> {
     let pod: Pod = serde_json::from_slice(body).ok()?;
     let status = pod.status;

@@ -107,9 +107,9 @@ pub struct Now {
 }
 
 impl Gap {
-    /// Returns whether it is enough to report this period of missed changes, and not `other`, too. That is so if
-    /// both are the same, as when a list is read again. It is also so if whole deletions may be missing in this
-    /// period, and in `other` only intermediate versions of objects.
+    /// Returns whether this gap (a period of missed changes) makes it needless to report `other`. That is the case if
+    /// both have the same cause and start, as when a list is read again. It is also the case if they overlap, and this
+    /// gap may have lost deletions, while `other` has only lost intermediate versions (`Replaced`).
     pub(crate) fn covers(&self, other: &Self) -> bool {
         let is_same = (self.missed, self.since) == (other.missed, other.since);
         let is_worse = matches!(self.missed, Missed::Deletions | Missed::Restored);
@@ -127,8 +127,8 @@ impl WatchPosition {
         }
     }
 
-    /// Returns the list that is read after the `expired` position got 410 Gone. A list goes on with the answer's
-    /// `token`, or begins again. After a watch, the list takes the objects that have changed since its version.
+    /// Returns the position from which to list after 410 Gone. An expired list continues with the answer's `token`,
+    /// or restarts without one. An expired watch is followed by a list of the objects newer than (`above`) its version.
     pub(crate) fn list_after_expiry(expired: Option<Self>, token: Option<Box<str>>) -> Self {
         Self::Within(match expired {
             Some(Self::Within(list)) => List {

@@ -78,14 +78,15 @@ impl Sweep {
         self.take_deleted()
     }
 
-    /// Compares the two lists as far as both were read. Returns the objects that are only in the earlier one.
+    /// Compares the earlier and the current list, both sorted by key, as far as both were read. Returns the objects
+    /// that are only in the earlier one.
     fn take_deleted(&mut self) -> Vec<Object> {
         let mut deleted = Vec::new();
         while let Some(object) = self.earlier.front() {
             let is_before = |(key, _): &mut KeyAndUid| *key < object.key;
             while self.current.pop_front_if(is_before).is_some() {}
             let still_exists = match self.current.front() {
-                // An object of the same name but another uid was made after this one had gone.
+                // The same key with another UID means that the object was deleted and created again.
                 Some((key, uid)) => *key == object.key && *uid == object.uid,
                 None if self.current_remaining == Remaining::Nothing => false,
                 None => return deleted,

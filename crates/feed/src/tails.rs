@@ -49,7 +49,7 @@ const FAILURE_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Durat
 const ENDED_BACKOFF: (Duration, Duration) = (Duration::from_secs(5), FAILURE_BACKOFF.1);
 
 /// Largest difference, in nanoseconds, between the times of two lines that may stand in a log in the wrong order.
-/// At most `MAX_HELD` lines are out of order.
+/// At most `MAX_HELD_LINES` lines are out of order.
 const REORDER_NANOS: i64 = 1_000_000_000;
 const MAX_HELD: usize = 1_000;
 
@@ -246,7 +246,7 @@ impl Tails {
         }
     }
 
-    /// Updates the known containers by the current state of Pods, and of deleted ones.
+    /// Updates the tracked containers from Pods that were added, changed or deleted.
     pub fn update_pods(&mut self, now: Now, pods: &[Object]) {
         self.needs_scan = true;
         let since = self.progress.since.0.div_euclid(1_000);
@@ -300,7 +300,8 @@ impl Tails {
         Some(lines)
     }
 
-    /// Records that the journal has stored the batch, except for so many lines that are `too_large` for an event.
+    /// Records that the journal has stored the batch in flight: counts its lines, and advances each container's cursor.
+    /// `too_large` is the number of lines that the journal left out because of their size.
     pub fn on_appended(&mut self, now: Now, too_large: u64) {
         self.unstored.clear();
         (self.journal_failures, self.journal_trouble) = (0, None);
@@ -323,6 +324,7 @@ impl Tails {
     }
 
     /// Handles a batch that the journal didn't take in full. All logs are read again from their last stored lines.
+    /// The lines of containers that are gone can't be read again, and are recorded as a gap.
     pub fn on_append_failed(&mut self, now: Now, trouble: Trouble, jitter: f64) {
         let batch = self.in_flight.take().unwrap_or_default();
         let buffer = std::mem::take(&mut self.buffer).into_iter();
@@ -349,23 +351,24 @@ impl Tails {
         self.needs_scan = true;
         let followed = self.tails.iter_mut().filter(|(_, tail)| tail.is_followed);
         for (container, tail) in followed {
-            // One that had ended for good may have been started again after all.
+            // Only the run in the stored progress counts as completed: a finished container may have restarted since.
             let completed_run = self.progress.ended.get(container).copied();
-            (tail.last_read, tail.completed_run, tail.followed_to_end) =
-                (tail.last_stored, completed_run, completed_run);
-            (tail.is_at_end, tail.step) = (false, Step::Waiting(until));
+            tail.last_read = tail.last_stored;
+            (tail.completed_run, tail.followed_to_end) = (completed_run, completed_run);
+            tail.is_at_end = false;
+            tail.step = Step::Waiting(until);
         }
     }
 
-    /// Records that a container has no lines left that the journal refused and that could be read again.
+    /// Removes a container from those whose lines have to be read again after the journal refused them.
     fn clear_unstored(&mut self, container: &Container) {
         if self.unstored.remove(container) {
             self.reset_refusals_if_idle();
         }
     }
 
-    /// Resets the number of times that the journal has refused log lines, if these can't be read again any more.
-    /// Otherwise only storing them would reset it, which can't happen now.
+    /// Clears the journal's error state if no lines are left to send or to read again. Normally the next successful
+    /// append clears it, but without lines there is no next append.
     fn reset_refusals_if_idle(&mut self) {
         let is_idle = self.buffer.is_empty() && self.in_flight.is_none();
         if is_idle && self.unstored.is_empty() {
@@ -376,7 +379,7 @@ impl Tails {
     /// Returns the state of the source of log lines, which is meaningful once the Pods are known.
     #[must_use]
     pub fn standing(&self) -> FeedState {
-        // A right that no log needs isn't asked for, so that nobody would see it granted.
+        // A denial is reported only while a log is left to read: without a request, nothing would ever clear it.
         let has_unread = |tail: &Tail| tail.next_run_to_read().is_some();
         let is_denied = self.is_denied && self.tails.values().any(has_unread);
         match &self.journal_trouble {
@@ -411,6 +414,7 @@ impl Mark {
 }
 
 impl Line {
+    /// Returns the cursor that points at this line: its container's restart count, and its place in the log.
     const fn as_last(&self) -> Last {
         let (restarts, mark) = (self.restarts, self.mark);
         Last { restarts, mark }

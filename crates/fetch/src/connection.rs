@@ -37,6 +37,7 @@ impl fmt::Debug for Connection {
 }
 
 impl Connection {
+    /// Performs the HTTP/1.1 handshake. The connection's I/O runs only while `driver` is polled.
     pub(crate) async fn new(socket: Socket) -> hyper::Result<Self> {
         let (sender, connection) = http1::Builder::new()
             .max_buf_size(MAX_HEADER_BYTES)
@@ -77,7 +78,7 @@ impl Connection {
         let host = host.to_owned();
         match body {
             Ok(body) => Ok(Response::from_parts(head, body.to_bytes())),
-            // What was posted has arrived, however long the answer is.
+            // A POST was delivered even if its response is too large, so only the body is dropped.
             Err(error) if error.is::<LengthLimitError>() && method == Method::POST => {
                 Ok(Response::from_parts(head, Bytes::new()))
             }

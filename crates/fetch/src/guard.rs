@@ -113,6 +113,7 @@ impl Guard {
             .unwrap_or(Err(Error::Timeout { host, time }))
     }
 
+    /// Sends a request once a concurrency slot is free. For `GET`, follows redirects within the same host.
     async fn follow_redirects(
         &self,
         request: Request<Full<Bytes>>,
@@ -141,6 +142,7 @@ impl Guard {
         Err(Error::Redirect { host })
     }
 
+    /// Sends one request over the idle connection, or else over a new one, and keeps the connection for the next.
     async fn send_once(
         &self,
         request: &Request<Full<Bytes>>,
@@ -180,8 +182,8 @@ impl Guard {
         Ok(response)
     }
 
-    /// Connects to one of the host's permitted IP addresses. The host's name isn't resolved again after the check,
-    /// so that it can't lead elsewhere meanwhile.
+    /// Connects to one of the host's permitted IP addresses, with TLS for https. The name isn't resolved again after
+    /// the check, which prevents DNS rebinding.
     async fn connect(&self, target: &Target, networks: &[IpNet]) -> Result<Socket, Error> {
         let addresses = self.allowed_addresses(target, networks).await?;
         let connect_error = |source| Error::Connect {
@@ -198,7 +200,7 @@ impl Guard {
             }
         }
         let stream = connected.map_err(connect_error)?;
-        // On a connection that is used again, the end of a request would wait for the receiver's delayed ACK.
+        // With Nagle's algorithm, the end of a request on a reused connection would wait for a delayed ACK.
         stream.set_nodelay(true).map_err(connect_error)?;
         if target.is_http {
             return Ok(Socket::Left(stream));
@@ -210,7 +212,8 @@ impl Guard {
         handshake.map(Socket::Right).map_err(connect_error)
     }
 
-    /// Resolves the host of a URL, and returns the IP addresses to which requests may go.
+    /// Resolves the host of a URL, and returns the IP addresses to which requests may go. Plain http may only reach
+    /// `networks`. Https may also reach public addresses and the networks that the operator allows.
     async fn allowed_addresses(
         &self,
         target: &Target,
@@ -221,7 +224,7 @@ impl Guard {
             Ok(addresses) => addresses,
             Err(source) => return Err(Error::Resolve { host, source }),
         };
-        // Whatever networks are open.
+        // The metadata services of clouds are refused even within an allowed network.
         if addresses.iter().any(|it| METADATA.contains(&it.ip())) {
             let range = "a link-local";
             return Err(Error::Refused { host, range });

@@ -46,7 +46,7 @@ impl RequestSlots {
     pub(crate) async fn acquire(&self, host: &str) -> Result<RequestSlot, AcquireError> {
         let host_slots = {
             let mut hosts = self.hosts.lock();
-            // Forgets the hosts that nobody asks any more: only the map still has their semaphores.
+            // Drops the hosts without a running or waiting request: only the map still holds their semaphores.
             hosts.retain(|_, slots| Arc::strong_count(slots) > 1);
             let slots = hosts.entry(host.to_owned());
             Arc::clone(slots.or_insert_with(|| Arc::new(Semaphore::new(self.max_per_host))))

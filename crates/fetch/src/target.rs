@@ -43,7 +43,7 @@ impl Target {
         }
         let host = authority.host().trim_matches(['[', ']']);
         let host = host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase();
-        // `port()` gives none for a text that is no port, and the name alone would be asked.
+        // `port_u16()` is also `None` for an invalid port, which must not fall back to the default port.
         let has_port = authority.as_str().len() > authority.host().len();
         let port = match authority.port_u16() {
             Some(port) if port > 0 => port,

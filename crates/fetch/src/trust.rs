@@ -29,6 +29,7 @@ impl Trust {
         }
     }
 
+    /// Returns the TLS client config, which is rebuilt whenever the content of the CA file has changed.
     pub(crate) async fn config(&self) -> Result<Arc<ClientConfig>, Error> {
         let pem = match &self.ca {
             None => Vec::new(),
@@ -48,6 +49,7 @@ impl Trust {
     }
 }
 
+/// Builds a TLS client config that trusts the platform's roots and the CA certificates in `pem`.
 fn config(pem: &[u8]) -> Result<ClientConfig, Error> {
     let trust_error = |error: rustls::Error| Error::Trust(error.to_string());
     let extra: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();

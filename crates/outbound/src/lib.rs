@@ -111,6 +111,7 @@ impl fmt::Debug for Outbound {
 }
 
 impl Sender for Outbound {
+    /// Has a task deliver the Observations that a core has passed in, one message per Destination at a time.
     fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
         let receiver = self.0.receiver(&sending.destination);
         let inner = Arc::clone(&self.0);
@@ -118,11 +119,11 @@ impl Sender for Outbound {
         let delivery = async move {
             let mut receiver = receiver.lock_owned().await;
             if reply.is_closed() {
-                // The core has gone before anything was sent, and the next one asks again.
+                // The core has stopped waiting before anything was sent. Its successor repeats the request.
                 return;
             }
             let result = inner.deliver(&mut receiver, sending).await;
-            // The core may have gone meanwhile. The next one asks again, and learns what was taken.
+            // If the core is gone, its successor repeats the request, and the cache of accepted Observations answers.
             reply.send(result).ok();
         };
         self.0.tasks.spawn_contained("gateway-delivery", delivery);
@@ -140,7 +141,7 @@ impl Outbound {
         region: Arc<str>,
     ) -> Self {
         let options = fetch::Options {
-            // What is allowed there is for keys, which nobody's Observations go to.
+            // The networks that are allowed for fetching signature keys aren't allowed for receivers.
             allowed: Vec::new(),
             ..fetch.clone()
         };
@@ -191,7 +192,8 @@ impl Inner {
         });
     }
 
-    /// Sends the Observations that the receiver doesn't have yet, and records those that it accepts.
+    /// Sends the Observations that the receiver doesn't have yet, and records those that it accepts. If a chat refuses
+    /// the message, it is sent once more without the texts that senders wrote.
     async fn deliver(
         &self,
         receiver: &mut ReceiverState,
@@ -217,7 +219,7 @@ impl Inner {
             shown: parse_items(sending.observations)?,
             others: sending.others,
         };
-        // Those that a message only counts may be new, so it is sent whole.
+        // A message with counts of omitted Observations isn't deduplicated, since the omitted ones may be new.
         if digest.others == Counts::default() {
             digest.shown.retain(|item| {
                 let incident = target.incident_key(item);
@@ -229,7 +231,8 @@ impl Inner {
         }
         let namespace = &sending.namespace;
         let connection = &mut receiver.connection;
-        let (region, is_plain) = (&*self.region, false);
+        let region = &*self.region;
+        let is_plain = false;
         let mut style = Style { region, is_plain };
         let first_try = self.send_message(&target, connection, &digest, namespace, style);
         let mut response = first_try.await?;
@@ -248,7 +251,7 @@ impl Inner {
                     receiver.accepted.add(item, incident.as_deref(), now);
                 }
             }
-            // The answer to the next Observation tells the core whose fault that is, so it must be the receiver's.
+            // The core tests with the next Observation whether the receiver refuses all. The cache must not answer it.
             Verdict::Refused => receiver.accepted = AcceptedCache::default(),
             Verdict::Failed => {}
         }
@@ -271,12 +274,14 @@ impl Inner {
         }
         let seconds = self.clock.now().0.div_euclid(1_000);
         let request = target.request(digest, seconds, style)?;
-        let (guard, networks) = (&self.guard, &target.allowed_networks);
+        let guard = &self.guard;
+        let networks = &target.allowed_networks;
         let sending = guard.send_within(request, BOUNDS, networks, connection);
         sending.await.map_err(|error| request_error(&error))
     }
 
-    /// Reads a Destination and its Secret, and whether its Namespace allows a receiver with a private address.
+    /// Reads a Destination, its Secret, and whether its Namespace allows a receiver with a private address. Returns
+    /// the receiver and the Destination's generation.
     async fn load_target(&self, sending: &Sending) -> Result<(Target, i64), NotSent> {
         let (namespace, name) = (&*sending.namespace, &*sending.name);
         let destination = call::get::<Destination>(&self.client, Some(namespace), name).await;
@@ -313,7 +318,7 @@ fn parse_items(observations: Vec<Bytes>) -> Result<Vec<Item>, NotSent> {
     })
 }
 
-/// Returns how long a receiver asks to wait: some seconds, or until a date by its own clock.
+/// Parses `Retry-After`, which is seconds or a date. A date is measured against the response's own `Date` header.
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let value = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
     if let Ok(seconds) = value.parse() {
@@ -323,7 +328,7 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     u64::try_from(wait).ok().map(Duration::from_millis)
 }
 
-/// Returns what a core may know of a receiver's response: its text is cut, and has no parts of the Secret.
+/// Converts a receiver's response for the core. The body is truncated, and parts of the Secret in it are redacted.
 fn redacted_answer(target: &Target, response: Response<Bytes>) -> Answer {
     let text = String::from_utf8_lossy(response.body());
     let text: String = text.trim().chars().take(2 * ANSWER).collect();

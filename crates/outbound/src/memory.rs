@@ -31,7 +31,7 @@ pub(super) struct AcceptedCache {
 }
 
 impl AcceptedCache {
-    /// Returns whether the receiver needs no Observation any more: it has accepted it, or a newer one of the same
+    /// Returns whether the receiver has already accepted this Observation, or a newer one of the same PagerDuty
     /// `incident`.
     pub(super) fn contains(&self, item: &Item, incident: Option<&str>) -> bool {
         let created_at = |key: Uuid| self.recent.get(&key).or_else(|| self.older.get(&key));
@@ -41,6 +41,7 @@ impl AcceptedCache {
         is_accepted || newest_of_incident.is_some_and(|at| *at > item.made())
     }
 
+    /// Remembers an accepted Observation by its UID and its PagerDuty incident. Rotating the two maps expires entries.
     pub(super) fn add(&mut self, item: &Item, incident: Option<&str>, now: Instant) {
         let rotated_at = *self.rotated_at.get_or_insert(now);
         if now.saturating_duration_since(rotated_at) >= ROTATE_EVERY

@@ -17,8 +17,8 @@ const BURST: Duration = Duration::from_secs(1);
 pub(super) struct RateLimit(HashMap<Box<str>, Instant>);
 
 impl RateLimit {
-    /// Reserves a request, and returns how long it has to wait. Requests that tried again after a wait would race,
-    /// and some Destinations would lose many times in a row.
+    /// Reserves the namespace's next slot for a request (GCRA), and returns how long to wait for it. Reserving keeps
+    /// the order fair: if waiting requests raced for slots, some Destinations would lose many times in a row.
     pub(super) fn reserve(&mut self, namespace: &str, now: Instant) -> Duration {
         let paid_at = self.0.entry(namespace.into()).or_insert(now);
         *paid_at = now.max(*paid_at) + INTERVAL;

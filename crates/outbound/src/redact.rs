@@ -9,13 +9,13 @@ use base64::{
 /// Length from which a part of a Secret is hidden, in bytes. Ordinary texts have shorter ones, too.
 const MIN_PART_BYTES: usize = 8;
 
-/// Replaces a Secret and its parts in a text by `…`, also where they are encoded as base64. The parts between
-/// characters that a receiver has escaped, such as `/`, are found by themselves.
+/// Replaces a secret and its substrings in a text by `…`, also in base64. Matching substrings covers a receiver that
+/// echoes the secret with some characters escaped, such as `/`.
 pub(super) fn redacted(text: &str, secret: &str) -> String {
     let path = secret.split('?').next().unwrap_or_default();
     let full_texts = [secret, path].into_iter().filter(|part| part.len() > 1);
     let text = full_texts.fold(text.to_owned(), |text, part| text.replace(part, "…"));
-    // In base64, a text looks different behind one or two other bytes.
+    // The base64 of a text depends on its offset modulo 3, so all three alignments are tried.
     let encoded = ["", "\0", "\0\0"].map(|padding| {
         let bytes = [padding, secret].concat();
         [STANDARD.encode(&bytes), URL_SAFE.encode(&bytes)]
@@ -26,7 +26,7 @@ pub(super) fn redacted(text: &str, secret: &str) -> String {
     })
 }
 
-/// Replaces each part of a text that is also a part of `secret`, and not too short.
+/// Replaces by `…` each substring of `text` that also occurs in `secret` and has at least `MIN_PART_BYTES`.
 fn without_parts(text: &str, secret: &str) -> String {
     let mut result = String::with_capacity(text.len());
     let mut rest = text;

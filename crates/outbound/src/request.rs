@@ -57,10 +57,10 @@ pub(super) fn secret(spec: &DestinationSpec) -> Option<ValueRef> {
     if let Some(secret_ref) = chat_secret.or(pager_secret).or(url_secret) {
         return Some(secret_ref.clone());
     }
-    // The Secret of `mtls` has nothing to sign with.
+    // Otherwise the Secret is that of the signature scheme. The one of `mtls` holds no signing key.
     let sign = signing(spec).filter(|sign| sign.mtls.is_none())?;
     let secret = Descriptor::find(sign)?.secret(sign)?;
-    // Whoever verifies may accept several keys, such as a new and an old one. The first signs.
+    // The reference may list several keys, such as a new and an old one. The first is used for signing.
     let keys = secret.key.as_ref().map(SecretKey::names);
     Some(ValueRef {
         name: secret.name.clone(),
@@ -100,6 +100,7 @@ pub(super) fn check_secret_type(secret: &Secret) -> Result<(), NotSent> {
     Ok(())
 }
 
+/// Returns the error for a message that the gateway holds back, with reason and message for the condition `Ready`.
 pub(super) fn not_sent(reason: &str, message: &str) -> NotSent {
     NotSent::Held {
         reason: reason.to_owned(),
@@ -108,6 +109,7 @@ pub(super) fn not_sent(reason: &str, message: &str) -> NotSent {
 }
 
 impl Target {
+    /// Creates the receiver from a Destination's spec and the data of its Secret, and validates both.
     pub(super) fn new(
         spec: DestinationSpec,
         mut values: BTreeMap<String, ByteString>,
@@ -135,7 +137,7 @@ impl Target {
         let url = url.or_else(|| spec.pager_duty.as_ref().map(|pager| &*pager.url));
         let url = url.unwrap_or_else(|| secret.expose_secret());
         let uri: Result<Uri, _> = url.parse();
-        // A bare word, such as a token, would be taken for a host and shown as such; so would a password.
+        // A bare token, which parses as a host, and `user:password@` are refused: the status would show them.
         let is_url = |uri: &Uri| {
             let authority = uri.authority().map_or("@", |authority| authority.as_str());
             matches!(uri.scheme_str(), Some("http" | "https")) && !authority.contains('@')
@@ -163,11 +165,11 @@ impl Target {
         self.spec.webhook.is_some() || self.spec.pager_duty.is_some()
     }
 
-    /// Replaces what a receiver's answer quotes of the Secret.
+    /// Redacts the Destination's secret in a receiver's response, which may echo it.
     pub(super) fn redacted(&self, text: &str) -> String {
         let secret = self.secret.expose_secret();
         let url = secret.parse::<Uri>().ok().filter(|url| *url == self.uri);
-        // The status shows the host of a URL.
+        // If the secret is the receiver's URL, only its path and query are redacted: the status shows the host anyway.
         let path = url.as_ref().and_then(|url| url.path_and_query());
         redacted(text, path.map_or(secret, |path| path.as_str()))
     }
@@ -176,7 +178,7 @@ impl Target {
     pub(super) fn incident_key(&self, item: &Item) -> Option<String> {
         self.spec.pager_duty.as_ref()?;
         let key = self.rules.incident(item);
-        // A shorter one stays as it is, since an incident may be open under it.
+        // A key within PagerDuty's limit must stay unchanged, since an incident may be open under it.
         let is_long = key.chars().nth(MAX_INCIDENT_KEY).is_some();
         Some(if is_long {
             clip(&key, MAX_INCIDENT_KEY)
@@ -185,7 +187,8 @@ impl Target {
         })
     }
 
-    /// Checks that an integration key goes to PagerDuty. Receivers that the Namespace lists needn't be checked.
+    /// Refuses a PagerDuty URL outside of `pagerduty.com`, so that the integration key isn't sent to another host.
+    /// The caller skips this check for hosts that the Namespace's annotation lists.
     pub(super) fn check_pager_host(&self) -> Result<(), NotSent> {
         let host = self.uri.host().unwrap_or_default();
         if self.spec.pager_duty.is_none() || host.ends_with(".pagerduty.com") {
@@ -253,7 +256,8 @@ impl Target {
         Ok(request)
     }
 
-    /// Returns the body of the request that sends Observations, and its media type.
+    /// Returns the media type and the body of a request, in the receiver's format: a webhook's own `body` expression,
+    /// `CloudEvents`, PagerDuty, Teams or Slack.
     fn body(&self, digest: &Digest, style: Style<'_>) -> Result<(&'static str, Bytes), NotSent> {
         const JSON: &str = "application/json";
         let (spec, items) = (&self.spec, digest.shown.as_slice());
@@ -297,7 +301,7 @@ fn message_id(digest: &Digest) -> String {
     }
 }
 
-/// Returns half of a text's hash as a UUID.
+/// Returns the first 16 bytes of a text's SHA-256 as a UUID.
 pub(super) fn hash_to_uuid(text: &str) -> Uuid {
     let hash = Sha256::digest(text);
     let (halves, _) = hash.as_chunks::<16>();

@@ -27,7 +27,7 @@ const PUBLIC_FIELDS: [&str; 16] = [
     "type",
 ];
 
-/// Returns the changes as people see them: with numbers and booleans, and with texts only where no secret can be.
+/// Redacts changes for a remediation's status. Numbers and booleans stay. Strings stay only where no secret can be.
 #[must_use]
 pub fn redact(changes: &[FieldChange]) -> Vec<FieldChange> {
     let changes = changes.iter().map(|change| {
@@ -36,7 +36,7 @@ pub fn redact(changes: &[FieldChange]) -> Vec<FieldChange> {
             Some(redact_at(&change.path, &value))
         };
         let (mut before, mut after) = (show(&change.before), show(&change.after));
-        // An earlier release that undoes the change must take neither value for the real one.
+        // If one value is redacted, both are, so that an undo by an earlier release takes neither for the real one.
         if is_hidden(before.as_ref()) != is_hidden(after.as_ref()) {
             for text in [&mut before, &mut after].into_iter().flatten() {
                 if !is_hidden(Some(text)) {
@@ -53,11 +53,12 @@ pub fn redact(changes: &[FieldChange]) -> Vec<FieldChange> {
     changes.collect()
 }
 
+/// Returns whether a value was redacted, in whole or in part. The placeholder makes it invalid JSON.
 fn is_hidden(text: Option<&String>) -> bool {
     text.is_some_and(|text| serde_json::from_str::<Value>(text).is_err())
 }
 
-/// Returns the value at a JSON pointer as people see it.
+/// Redacts the value at the JSON pointer `path`. Outside of `spec` and `metadata`, only numbers and booleans stay.
 fn redact_at(path: &str, value: &Value) -> String {
     let is_data = !path.starts_with("/spec") && !path.starts_with("/metadata");
     if is_data && !(value.is_number() || value.is_boolean()) {
@@ -65,10 +66,11 @@ fn redact_at(path: &str, value: &Value) -> String {
     }
     let mut names = path.rsplit('/');
     let name = names.next().unwrap_or_default();
-    redact_value(value, (names.next().unwrap_or_default(), name))
+    let parent = names.next().unwrap_or_default();
+    redact_value(value, (parent, name))
 }
 
-/// Returns a value as people see it, given the names of the field that has it and of the one around that.
+/// Renders the value of the field `parent.name` as JSON, with all strings redacted but labels and `PUBLIC_FIELDS`.
 fn redact_value(value: &Value, (parent, name): (&str, &str)) -> String {
     match value {
         Value::String(_) if parent != "labels" && !PUBLIC_FIELDS.contains(&name) => {
@@ -90,16 +92,16 @@ fn redact_value(value: &Value, (parent, name): (&str, &str)) -> String {
     }
 }
 
-/// Returns the annotation with which the remediation `uid` keeps its changes in the changed object; `None` if its
-/// status has all values.
+/// Returns the annotation that keeps the unredacted changes of the remediation `uid` on the changed object, for an
+/// undo. `None`: nothing is redacted, so the status has all values.
 #[must_use]
 pub fn annotation(uid: &str, changes: &[FieldChange]) -> Option<String> {
     let is_shown = redact(changes) == changes;
     (!is_shown).then(|| json!({ uid: changes }).to_string())
 }
 
-/// Returns the changes of the remediation `uid` with their real values, given those in its status; `None` if they
-/// are lost, because the changed object has no annotation of this remediation.
+/// Returns the unredacted changes of the remediation `uid`. If those in its status (`stored`) are redacted, they are
+/// read from the changed object's annotation. `None`: that annotation is gone, or is of another remediation.
 #[must_use]
 pub fn restore(uid: &str, stored: Vec<FieldChange>, object: &Value) -> Option<Vec<FieldChange>> {
     let has_hidden = |change: &FieldChange| {

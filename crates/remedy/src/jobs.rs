@@ -22,11 +22,11 @@ const COMMANDS: [&str; 7] = [
     "/livenessProbe/exec/command",
 ];
 
-/// Returns the Job with this `name` for an Observation. It has no owner: a `CronJob` deletes the finished Jobs that it
-/// owns, so that their names would be free again.
+/// Builds the Job that a rule starts for an Observation from a `CronJob`'s template, with `variables` as environment.
+/// The Job has no owner: a `CronJob` would delete it when finished, and then the same Job could be started again.
 ///
 /// # Errors
-/// A container would run what a variable holds as a part of a script.
+/// A container has `$(VARIABLE)` in a shell script, which would let a sender inject commands.
 pub fn job(
     cron_job: &Value,
     (name, rule, observation): (&str, &str, &str),
@@ -73,8 +73,8 @@ pub fn completions(job: &Value) -> u64 {
     completions.unwrap_or(1)
 }
 
-/// Returns the first variable that stands in a script of a container's command lines: in a part with white space, or in
-/// one that follows a flag such as `-c`.
+/// Returns the first variable that a container uses as `$(NAME)` in a shell script. An argument counts as a script if
+/// it contains white space, or follows a flag such as `-c`.
 fn variable_in_script<'v>(
     container: &Value,
     variables: &'v BTreeMap<String, String>,
@@ -95,8 +95,8 @@ fn variable_in_script<'v>(
     None
 }
 
-/// Adds the variables to a container. They replace those of the same name, and come last, so that no variable of the
-/// template takes them up.
+/// Adds the variables to a container's `env`, replacing those of the same name. They come last, so that the template's
+/// own variables can't reference them with `$(NAME)`.
 fn add_variables(container: &mut Value, variables: &BTreeMap<String, String>) {
     let env = container.as_object_mut().map(|fields| fields.entry("env"));
     let Some(Value::Array(env)) = env.map(|env| env.or_insert_with(|| json!([]))) else {
@@ -106,7 +106,7 @@ fn add_variables(container: &mut Value, variables: &BTreeMap<String, String>) {
         let name = entry.get("name").and_then(Value::as_str);
         !name.is_some_and(|name| variables.contains_key(name))
     });
-    // The kubelet would replace `$(DB_PASSWORD)` in a sender's text by the password.
+    // `$` is escaped, or the kubelet would expand `$(DB_PASSWORD)` in a sender's text to the password.
     let added = variables.iter();
     env.extend(added.map(|(name, text)| json!({ "name": name, "value": text.replace('$', "$$") })));
 }

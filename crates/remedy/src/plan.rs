@@ -31,7 +31,7 @@ pub fn patch(remediation: &ZenAgentRemediation) -> Result<Option<Value>, Refusal
     if action.restart.is_none() {
         return Ok(None);
     }
-    // The same text whenever it is planned, so that the plan stays the same.
+    // A restart uses the remediation's creation time, not the current time, so that replanning gives the same patch.
     let created_at = remediation.metadata.creation_timestamp.as_ref();
     let created_at = created_at.map(|at| at.0.to_string()).unwrap_or_default();
     let template = json!({ "metadata": { "annotations": { RESTARTED_AT: created_at } } });
@@ -44,7 +44,7 @@ pub fn patch(remediation: &ZenAgentRemediation) -> Result<Option<Value>, Refusal
 /// The text is no YAML, or no object, or it changes other metadata than annotations and labels.
 pub fn read(text: &str) -> Result<Value, Refusal> {
     let bad = |why: &str| Refusal::new("BadPatch", format!("spec.action.patch {why}"));
-    // The snippet would show the lines around, where passwords may be.
+    // The error leaves out its source snippet, which may contain passwords.
     let patch: Value = serde_saphyr::from_str(text)
         .map_err(|error| bad(&format!("is no YAML: {}", error.without_snippet())))?;
     let Some(fields) = patch.as_object() else {
@@ -140,8 +140,8 @@ fn collect_changed_paths(
     for (name, value) in fields {
         let path = format!("{path}/{}", name.replace('~', "~0").replace('/', "~1"));
         let child = current.and_then(|current| current.get(name));
-        // An undo removes an added object as a whole, since the API server often refuses its empty remains.
-        // Annotations and labels may be added by others as well.
+        // A new map counts as one value, so that an undo removes it whole: the API server often refuses an empty one.
+        // Annotations and labels count one by one, since others may add to them.
         let is_new = child.is_none() && !path.contains("/metadata");
         let descends = value.as_object().is_some_and(|fields| !fields.is_empty())
             && child.is_none_or(Value::is_object)
@@ -155,9 +155,9 @@ fn collect_changed_paths(
     true
 }
 
-/// Returns the digest of a remediation's plan, which consists of the target's UID and the changes to it. An
-/// approval holds for this digest alone. Everybody may see the digest, so `key` keeps them from trying which value
-/// gives it; without a key, the values don't count.
+/// Returns the digest of a remediation's plan: the target's UID and the changes to it. An approval is valid for this
+/// digest alone. The digest is public, so the secret `key` prevents brute-forcing redacted values from it. Without a
+/// key, the changes are left out of the digest.
 #[must_use]
 pub fn digest(key: Option<&str>, uid: &str, action: &Action, changes: &[FieldChange]) -> String {
     let changes = key.map(|_| changes);
@@ -168,7 +168,7 @@ pub fn digest(key: Option<&str>, uid: &str, action: &Action, changes: &[FieldCha
     digits
 }
 
-/// Returns a remediation's change in one line, such as `restart`, given the changes as people see them.
+/// Summarizes a remediation's action in one line, such as `restart`. `changes` must already be redacted.
 #[must_use]
 pub fn summarize(action: &Action, changes: &[FieldChange]) -> String {
     if action.delete.is_some() {
@@ -189,8 +189,8 @@ pub fn summarize(action: &Action, changes: &[FieldChange]) -> String {
     }
 }
 
-/// Returns `patch` with two additions: the API server refuses it if `object` has changed since it was read, and it
-/// writes `mark` into an annotation of the object.
+/// Adds the UID and `resourceVersion` of `object` to a patch, so that it fails if the object has changed since it was
+/// read. Also adds an annotation with `mark`, which shows later that this patch was applied.
 #[must_use]
 pub fn with_precondition_and_mark(mut patch: Value, object: &Value, mark: &str) -> Value {
     for path in ["/metadata/uid", "/metadata/resourceVersion"] {
@@ -207,7 +207,7 @@ pub fn annotate(patch: &mut Value, name: &str, text: String) {
     set_at_pointer(patch, &path, text.into());
 }
 
-/// Returns the mark, a text in an annotation, that a remediation has left in the object that it changed.
+/// Returns the annotation by which a remediation has marked an object as changed: its UID, or `UID/undone`.
 #[must_use]
 pub fn mark(object: &Value) -> Option<&str> {
     let annotations = object.pointer("/metadata/annotations")?;
@@ -257,7 +257,7 @@ pub fn plan_undo(changes: &[FieldChange], object: &Value) -> UndoPlan {
     undo
 }
 
-/// Returns a merge patch that puts `value` in place of `current`: a merge leaves the fields that only `current` has.
+/// Returns a merge patch that replaces `current` by `value`: fields that only `current` has are set to null.
 fn replacing_patch(mut value: Value, current: Option<&Value>) -> Value {
     if let (Some(fields), Some(Value::Object(current))) = (value.as_object_mut(), current) {
         for (name, current) in current {

@@ -100,8 +100,8 @@ impl Rule {
     }
 
     /// Returns the object that a `RemediationRule` changes because of an Observation; `None`: the rule doesn't
-    /// match the Observation. If objects of the target's kind have no namespace (`is_cluster_wide`), that of the
-    /// event's resource doesn't count: it may be the sender's own.
+    /// match the Observation. For a cluster-scoped kind (`is_cluster_wide`), the namespace in the event is ignored,
+    /// since it may just be the sender's own.
     ///
     /// # Errors
     /// An expression of the rule fails, the object's name is missing or invalid, or the rule doesn't allow the
@@ -113,7 +113,7 @@ impl Rule {
         is_cluster_wide: bool,
     ) -> Result<Option<Target>, String> {
         let event_type = rule.spec.matches.event_type.as_ref();
-        // Without an event type, the end of an alert would match like its beginning.
+        // A rule without an event type matches all events except those that end an alert.
         let is_end = observation.ended == Some(true);
         if !event_type.map_or(!is_end, |it| *it == observation.event_type) {
             return Ok(None);
@@ -149,7 +149,7 @@ impl Rule {
                 return Err(format!("the event is about {kind}: set target.name"));
             }
         };
-        // It becomes a part of a URL.
+        // The name is validated because it goes into the path of an API request.
         if !names::is_subdomain(&name) {
             let shown: String = name.chars().take(MAX_NAME_SHOWN).collect();
             return Err(format!("{shown:?} is no name of an object"));
@@ -204,6 +204,7 @@ pub fn remediation(
     remediation
 }
 
+/// Returns the reference by which a remediation names the rule, and its generation, that created it.
 fn made_by(rule: &RemediationRule) -> MadeBy {
     let meta = &rule.metadata;
     MadeBy {
@@ -221,7 +222,8 @@ fn made_by_rule<'a>(
     all.filter(move |remediation| remediation.spec.rule.as_ref().map(|rule| &rule.uid) == uid)
 }
 
-/// Returns whether a rule may create another remediation for this target.
+/// Returns whether a rule may create another remediation for this target. It may not while one for the same target is
+/// open or in its cooldown, or while the rule has `MAX_UNFINISHED` unfinished ones.
 #[must_use]
 pub fn has_room<'a>(
     rule: &RemediationRule,
@@ -239,7 +241,7 @@ pub fn has_room<'a>(
         if remediation.spec.target == *target && (is_open || is_recent) {
             return false;
         }
-        // Those that end before they begin, since their target is gone, would have no limit.
+        // One that ended without beginning, as when its target is gone, counts for an hour. Nothing else limits these.
         let never_began = ended_at.is_some_and(|ended_at| ended_at.plus(HOUR) > now)
             && status.is_some_and(|status| status.began_at.is_none());
         unfinished += usize::from(is_open || never_began);

@@ -43,7 +43,8 @@ pub enum Step {
     Wait(Millis),
 }
 
-/// Returns the next step of a remediation.
+/// Returns the next step of a remediation, by its phase, its deadlines and a person's decision. A decision counts only
+/// until the status has observed the spec's generation.
 #[must_use]
 pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
     let empty = RemediationStatus::default();
@@ -62,7 +63,7 @@ pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
     let has_expired = |at: Option<&String>| time(at).is_some_and(is_expired);
     let proposed_at = status.proposed_at.as_ref();
     match (status.phase, decision) {
-        // Nobody watches what a rule has made, and people are told of what fails.
+        // A rule's remediation that times out ends as `Failed`, which notifies people: nobody else watches it.
         (None, _) if is_expired(created_at) && remediation.spec.rule.is_some() => {
             Step::End(Phase::Failed)
         }
@@ -79,7 +80,7 @@ pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
         (Some(Phase::Proposed), None) if awaits_rule(status) && !has_expired(proposed_at) => {
             Step::AskRule
         }
-        // While its rule has yet to decide, nobody is asked. People are told of what fails.
+        // No person was asked while the rule had yet to decide, so a timeout is `Failed` and not `Expired`.
         (Some(Phase::Proposed), Some(Decision::Undo) | None) if awaits_rule(status) => {
             step_after(proposed_at, EXPIRES_AFTER, Step::End(Phase::Failed))
         }
@@ -102,13 +103,14 @@ pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
 /// Reason of the condition `Ready` while the rule has yet to say whether a person must approve the remediation.
 pub const BY_RULE: &str = "ByRule";
 
+/// Returns whether the remediation still waits for its rule to decide if a person must approve it.
 fn awaits_rule(status: &RemediationStatus) -> bool {
     let mut conditions = status.conditions.iter();
     conditions.any(|ready| ready.reason == BY_RULE)
 }
 
-/// Returns the reason in the condition of a remediation that can't go on yet. That is `reason`, unless the rule has
-/// yet to decide: then it stays `ByRule`, since otherwise the rule wouldn't be asked again.
+/// Returns the reason for the condition `Ready` of a blocked remediation. That is `reason`, unless its rule has yet
+/// to decide on the approval: then `ByRule` stays, because only this reason makes the controller ask the rule again.
 #[must_use]
 pub fn reason_to_wait(remediation: &ZenAgentRemediation, reason: &'static str) -> &'static str {
     let awaits_rule = remediation.status.as_ref().is_some_and(awaits_rule);
@@ -133,7 +135,7 @@ pub fn why_ended(remediation: &ZenAgentRemediation, phase: Phase) -> String {
     let Some(last) = last.map(|ready| &ready.message) else {
         return why.to_owned();
     };
-    // YAML stays YAML.
+    // If the last message is YAML, the new first line is a comment, so that the whole text can still be applied.
     let comment = if last.starts_with('#') { "# " } else { "" };
     format!("{comment}{why}. The last message:\n{last}")
 }

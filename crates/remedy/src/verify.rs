@@ -48,7 +48,7 @@ pub fn is_rolled_out(object: &Json) -> bool {
         return status("updatedNumberScheduled") >= desired && status("numberAvailable") >= desired;
     }
     let desired = number("/spec/replicas").unwrap_or(1);
-    // So many Pods of a StatefulSet keep the old template.
+    // In a StatefulSet, `partition` Pods keep the old template.
     let partition = number("/spec/updateStrategy/rollingUpdate/partition").unwrap_or(0);
     let partition = partition.min(desired);
     status("updatedReplicas") >= desired - partition

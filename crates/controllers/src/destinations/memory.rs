@@ -20,8 +20,8 @@ impl QueueShare {
         Self { total, bytes: 0 }
     }
 
-    /// Records the size of this Destination's queue. Returns how large it may be: as large as what is still free, so
-    /// that many full queues leave room for others.
+    /// Records the size of this Destination's queue, and returns the free bytes of the budget that all queues share.
+    /// A queue may grow only to that size, so that many full queues leave room for others.
     pub(super) fn update(&mut self, bytes: usize) -> usize {
         let mut total = self.total.lock();
         *total = (*total + bytes).saturating_sub(self.bytes);

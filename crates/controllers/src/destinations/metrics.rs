@@ -52,7 +52,7 @@ impl Metrics {
                 gauge.set(since.0.div_euclid(1_000));
             }
         } else if labelled.remove(name) {
-            // It was there, or there is nothing to remove.
+            // The only error is that the series doesn't exist.
             self.behind.remove_label_values(&labels).ok();
         }
     }

@@ -41,8 +41,8 @@ impl DestinationLoop {
         let status = state.status(&self.stored, now.wall);
         let is_chat = matches!(Batching::for_spec(&self.stored.spec), Batching::Digest(_));
         self.next_status_check = now.instant + POLL_EVERY;
-        let write_at =
-            self.written_at + write_delay(self.stored.status.as_ref(), &status, is_chat)?;
+        let delay = write_delay(self.stored.status.as_ref(), &status, is_chat)?;
+        let write_at = self.written_at + delay;
         if write_at > now.instant {
             return Some(write_at);
         }
@@ -69,10 +69,9 @@ impl DestinationLoop {
     pub(super) async fn write_final_status(self) {
         self.common.metrics.set_behind(&self.name, None);
         let status = self.state.status(&self.stored, self.context.now().wall);
-        if write_delay(self.stored.status.as_ref(), &status, false).is_some()
-            && let Some(writing) = self.begin_write(status)
-        {
-            // If it fails, some Observations come again.
+        let has_changed = self.stored.status.as_ref() != Some(&status);
+        if has_changed && let Some(writing) = self.begin_write(status) {
+            // If the write fails, the next owner sends some Observations again.
             drop(tokio::time::timeout(FINAL_WRITE_TIMEOUT, writing).await);
         }
     }

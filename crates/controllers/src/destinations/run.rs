@@ -96,7 +96,7 @@ pub(super) async fn run(
     stop: CancellationToken,
 ) {
     let name = [cached.namespace().unwrap_or_default(), cached.name_any()];
-    // The watch may not show yet what the core before this one has written.
+    // The Destination is read afresh, since the cached one may lack the last status of the previous owner.
     let stored = loop {
         match call::get::<Destination>(&context.client, Some(&name[0]), &name[1]).await {
             Ok(stored) => break stored,
@@ -187,6 +187,7 @@ impl DestinationLoop {
         }
     }
 
+    /// Reads Observations while the queue has room, sends them through a gateway, and writes the status.
     async fn run_forever(&mut self) {
         let clock = Arc::clone(&self.context.clock);
         loop {
@@ -202,7 +203,7 @@ impl DestinationLoop {
                 send_at,
                 self.write_status_if_due(now),
                 self.informer.feed.next_wakeup().filter(|_| has_room),
-                // The queues of other Destinations may get shorter.
+                // Polls while there is no room: other Destinations may free some of the shared memory budget.
                 (is_enabled && !has_room).then(|| now.instant + POLL_EVERY),
                 self.outbox.next_wakeup(now.instant),
             ];
@@ -231,7 +232,8 @@ impl DestinationLoop {
         };
         if let Some(objects) = self.informer.feed.take_batch() {
             for object in objects {
-                // A late page may be newer than its list. What else is as new comes only after the list.
+                // A later page may have objects newer than the list's first page. Other objects of that age arrive
+                // only with the watch after the list.
                 let is_ahead = list_version.is_some_and(|version| object.version > version);
                 self.enqueue(object.body, is_list, is_ahead);
             }
@@ -248,8 +250,8 @@ impl DestinationLoop {
         self.update_progress();
     }
 
-    /// Adds an Observation to the queue of messages, if the Destination's rules select it. `is_ahead`: others that
-    /// were made before it may still come, so that `newest` must not change.
+    /// Queues an Observation if the Destination's rules select it. `is_ahead_of_list` means that older Observations
+    /// may still arrive, so that `newest_read` must not advance.
     fn enqueue(&mut self, body: Bytes, is_list: bool, is_ahead: bool) {
         let item = match Item::read(body) {
             Ok(item) => item,
@@ -259,6 +261,7 @@ impl DestinationLoop {
             }
         };
         let created_at = Millis(item.made());
+        // A relist also returns old Observations that were only updated. These were handled before, and are skipped.
         let earliest = self.newest_before_list.map_or(0, |newest| newest.0);
         let earliest = earliest - i64::try_from(VISIBLE_WITHIN.as_millis()).unwrap_or(i64::MAX);
         if is_list && created_at.0 <= earliest {
@@ -283,13 +286,15 @@ impl DestinationLoop {
         }
     }
 
+    /// Copies the position up to which all Observations are sent from the outbox into the state for the status.
     fn update_progress(&mut self) {
         if let Some(sent_up_to) = self.outbox.take_progress() {
             self.state.sent_up_to = sent_up_to;
         }
     }
 
-    /// Asks a gateway to send the next message to the Destination, if one is due. Returns when to try again.
+    /// Asks a gateway to send the next message or a probe, if one is due. A probe is an empty message, for which the
+    /// gateway only checks that it could send. Returns when to try again.
     fn send_if_due(&mut self, now: Instant) -> Option<Instant> {
         let probe_at = self.probe_at.filter(|_| !self.outbox.has_pending());
         let is_due = self.outbox.is_due(now) || probe_at.is_some_and(|at| at <= now);
@@ -301,14 +306,14 @@ impl DestinationLoop {
         let Some((holder, epoch)) = owner.filter(|_| ownership.may_write()) else {
             return Some(now + POLL_EVERY);
         };
-        let gateway = match self.gateway_choice.choose(&self.context, || true) {
+        let may_move = || true;
+        let gateway = match self.gateway_choice.choose(&self.context, may_move) {
             Ok(gateway) => gateway,
             Err(trouble) => {
                 self.report_no_gateway(trouble);
                 return Some(now + POLL_EVERY);
             }
         };
-        // Without an Observation, the gateway only checks whether it can send.
         let digest = self.outbox.next(now).unwrap_or_default();
         let [namespace, name] = &self.name;
         let sending = Sending {
@@ -352,7 +357,8 @@ impl DestinationLoop {
         self.state.behind_since.get_or_insert(now);
     }
 
-    /// Processes a gateway's answer to a message or a probe: updates the queue, the counts and the condition `Ready`.
+    /// Processes a gateway's answer: updates the queue, the counts and the condition `Ready`. A message without
+    /// Observations is a probe, which checks the Destination's settings and doesn't contact the receiver.
     fn on_answer(&mut self, (log, count, result): SendResult) {
         let now = self.context.now().instant;
         let is_probe = count == 0;
@@ -376,7 +382,7 @@ impl DestinationLoop {
                         NotTaken::Unreachable(error.to_string())
                     }
                 };
-                // What it says is about sources.
+                // The call makes the choice avoid a closing or outdated gateway. Only sources need its result.
                 let choice = &mut self.gateway_choice;
                 drop(choice.on_rejection(&self.context, log, &rejection));
                 let condition = ConditionState::not_ok("GatewayUnavailable", error.to_string());
@@ -394,6 +400,7 @@ impl DestinationLoop {
             }
             self.update_progress();
         }
+        // A successful probe doesn't show that a failing receiver has recovered.
         if verdict == Verdict::Taken && is_probe && self.state.receiver_fails {
             return;
         }
@@ -405,7 +412,7 @@ impl DestinationLoop {
         } else {
             self.mark_behind();
         }
-        // Whether a receiver is away for a moment only shows later. Everything else needs somebody.
+        // Failures that may pass by themselves are reported only if they repeat. All else is reported at once.
         let is_transient =
             ["Unreachable", "GatewayUnavailable", "ReceiverFails"].contains(&&*condition.reason);
         if !is_transient || self.outbox.failures().max(self.probe_failures) >= REPORT_FAILURES_FROM
@@ -414,14 +421,15 @@ impl DestinationLoop {
         }
     }
 
-    /// Replaces the condition `Ready`. A missing gateway doesn't hide that the receiver fails: the core that takes
-    /// over learns that from the condition alone.
+    /// Sets the condition `Ready`. `GatewayUnavailable` doesn't overwrite a failure of the receiver, because the next
+    /// owner can learn of that failure only from this condition.
     fn set_ready(&mut self, condition: ConditionState) {
         if condition.reason != "GatewayUnavailable" || !self.state.receiver_fails {
             self.state.ready = condition;
         }
     }
 
+    /// Returns the condition `Ready` for a receiver's answer, or for a probe, which sends no Observation.
     fn ready_after_answer(verdict: Verdict, answer: &Answer, is_probe: bool) -> ConditionState {
         let host = &answer.host;
         let failure = || format!("{host} answered {}: {}", answer.status, answer.text);
@@ -447,6 +455,7 @@ impl DestinationLoop {
         }
     }
 
+    /// Logs an Observation that is skipped for good, and counts it in `status.refused`.
     fn record_skipped(&mut self, rejection: Rejection) {
         let count = self.state.refused.as_ref().map_or(0, |it| it.count);
         warn!(destination = %self.name.join("/"), observation = rejection.title, answer = rejection.answer, "a receiver refuses an Observation, which is skipped");

@@ -57,8 +57,8 @@ pub(super) struct SendingState {
 }
 
 impl SendingState {
-    /// Reads from a Destination's status how far sending to it has come. A new Destination begins with the
-    /// Observations that are made after it.
+    /// Restores the sending state from a Destination's status. A new Destination begins with the Observations that
+    /// are created after it.
     pub(super) fn from_status(destination: &Destination) -> Self {
         let meta = &destination.metadata;
         let status = destination.status.clone().unwrap_or_default();
@@ -66,7 +66,7 @@ impl SendingState {
         let source = status.source.as_ref();
         let scope = source.map_or("", |source| &source.of);
         let mut progress = cursor::progress(source, scope);
-        // A `resourceVersion` holds for all scopes, but the token for the next page of a list doesn't.
+        // If `allNamespaces` has changed, a list's continue token is invalid: resume from the version before the list.
         if scope != scope_name(destination)
             && let Some(WatchPosition::Within(list)) = &progress.place
         {
@@ -76,8 +76,7 @@ impl SendingState {
             progress.place = observations::position_of(meta);
             progress.time = Some(created);
         }
-        // The condition of the core before this one holds until a gateway says something else. The condition of
-        // another spec doesn't.
+        // The previous owner's condition is kept until a gateway answers, unless it is of an older generation.
         let ready = status.conditions.iter().find(|condition| {
             condition.type_ == "Ready" && condition.observed_generation == meta.generation
         });
@@ -104,7 +103,7 @@ impl SendingState {
     /// Records whether the Destination's receiver failed, by the outcome of a request that sent Observations to it.
     pub(super) fn record_receiver_result(&mut self, verdict: Verdict, reason: &str) {
         let fails = RECEIVER_FAILURES.contains(&reason);
-        // A gateway that can't send says nothing about the receiver.
+        // Other failures are the gateway's, and leave the receiver's state as it was.
         if fails || verdict == Verdict::Taken {
             self.receiver_fails = fails;
         }
@@ -123,7 +122,7 @@ impl SendingState {
             source: Some(Followed {
                 log: self.log.map(|log| log.to_string()),
                 behind_since: self.behind_since.map(|at| time(at).to_string()),
-                // What a source calls a gap is a list here, which leaves nothing out.
+                // The feed counts a relist as a gap, but a Destination gets the missed Observations from that list.
                 gaps: 0,
                 last_gap: None,
                 ..cursor::followed(&self.sent_up_to.progress, scope_name(destination))
@@ -152,12 +151,14 @@ pub(super) fn write_delay(
         || before.to != after.to
         || before.refused != after.refused
         || behind(before) != behind(after);
-    Some(match (is_urgent, before.sent == after.sent) {
-        (true, _) => Duration::ZERO,
-        // A chat shows a message that comes twice, and nothing recognises it.
-        (false, false) if is_chat => Duration::ZERO,
-        (false, false) => SENT_EVERY,
-        (false, true) => IDLE_EVERY,
+    let has_sent = before.sent != after.sent;
+    // A chat doesn't deduplicate messages, so each one is recorded at once, lest the next owner repeat it.
+    Some(if is_urgent || (has_sent && is_chat) {
+        Duration::ZERO
+    } else if has_sent {
+        SENT_EVERY
+    } else {
+        IDLE_EVERY
     })
 }
 

@@ -39,7 +39,7 @@ impl IngestorIndex {
         if let Some(stored) = self.by_uid.get_mut(&uid)
             && path_of(stored) == path_of(&ingestor)
         {
-            // Nearly every change: no index depends on anything else that can change.
+            // The URL path is the only indexed field that can change, so the indexes stay as they are.
             *stored = ingestor;
             self.changes.note(&uid);
             return None;
@@ -75,7 +75,7 @@ impl IngestorIndex {
         }
     }
 
-    /// Records that an Ingestor has changed, which also affects `others`, the Ingestors with the same URL path.
+    /// Marks an Ingestor as changed, and also the other Ingestors with the same URL path.
     fn note_change(&mut self, uid: &IngestorUid, others: Vec<String>) {
         self.changes.note(uid);
         for other in others {

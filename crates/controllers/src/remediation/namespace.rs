@@ -101,7 +101,7 @@ impl NamespaceRemediations {
         }
     }
 
-    /// Takes every remediation of the namespace as far as it can go. Returns for how long nothing more will be due.
+    /// Runs the due steps of every remediation in the namespace. Returns the time until the next step is due.
     async fn advance_all(&mut self, remediations: Vec<ZenAgentRemediation>) -> Duration {
         let named = remediations.into_iter().map(|it| (it.name_any(), it));
         self.remediations = named.collect();
@@ -112,7 +112,7 @@ impl NamespaceRemediations {
         for name in names {
             match self.advance(&name).await {
                 Ok(next) => wait = wait.min(next),
-                // The limits are counted from what is stored.
+                // A write has an unknown result. The others wait for the relist, since limits count stored statuses.
                 Err(relist_after) => return relist_after,
             }
         }
@@ -175,6 +175,7 @@ impl NamespaceRemediations {
 }
 
 impl StepRunner<'_> {
+    /// Carries out one step of the remediation, if this core owns the namespace's bucket and may write.
     async fn run(&self, step: Step) -> StepResult {
         if self.context.status_owner(self.namespace_uid).is_none() {
             return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
@@ -187,7 +188,8 @@ impl StepRunner<'_> {
             Step::Begin => {
                 let approval = self.remediation.spec.approval.as_ref();
                 let digest = approval.map(|it| &*it.plan).unwrap_or_default();
-                self.begin(digest, approval.map(|it| &*it.by)).await
+                let approver = approval.map(|it| &*it.by);
+                self.begin(digest, approver).await
             }
             Step::AskRule => self.consult_rule().await,
             Step::Change => self.apply_change().await,
@@ -300,13 +302,14 @@ impl StepRunner<'_> {
             return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
         };
         let (meta, stored) = (&self.remediation.metadata, self.remediation.status.as_ref());
-        let (kind, now) = (ConditionType::Ready, self.context.clock.now());
+        let kind = ConditionType::Ready;
+        let now = self.context.clock.now();
         let ready = ready.to_condition(kind, &status.conditions, meta.generation, now);
         status.conditions = vec![ready];
         if stored == Some(&status) {
             return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
         }
-        // If this core ends before the status is written, the next one finds the Observation.
+        // The notification comes first, so that a crash can't lose it. Repeating it creates no second Observation.
         self.notify(&status).await?;
         let target = Target::of(meta);
         let written = replace(&self.context.client, &target, &owner, (stored, &status)).await;

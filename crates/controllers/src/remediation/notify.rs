@@ -7,7 +7,7 @@ use crate::notification;
 use api::{RemediationStatus, remediation::Phase};
 use remedy::steps::BY_RULE;
 
-/// Returns how people are told that a remediation has reached a phase; `None` if they needn't know.
+/// Returns event type and severity of the Observation that announces a phase; `None` if it isn't announced.
 const fn event_type_and_severity(phase: Phase) -> Option<(&'static str, &'static str)> {
     match phase {
         Phase::Proposed => Some(("remediation_proposed", "high")),
@@ -23,7 +23,8 @@ fn ready_reason(status: &RemediationStatus) -> &str {
 }
 
 impl StepRunner<'_> {
-    /// Creates an Observation about the remediation if its `new` status has something that people should know.
+    /// Creates an Observation that notifies people if the `new` status has another phase, or a proposal to approve.
+    /// Nobody is notified while the reason is `BY_RULE`: the rule may still approve the remediation by itself.
     pub(super) async fn notify(&self, new: &RemediationStatus) -> Result<(), StepError> {
         let old = self.stored_status();
         let is_news = new.phase != old.phase

@@ -80,7 +80,7 @@ pub(super) async fn run(
     cached: RemediationRule,
 ) {
     let target = Target::of(&cached.metadata);
-    // The watch may not show yet what the core before this one has written.
+    // The rule is read afresh, since the cached one may lack the last status of the previous owner.
     let stored: RemediationRule = loop {
         match call::get(&context.client, Some(&target.namespace), &target.name).await {
             Ok(stored) => break stored,
@@ -113,7 +113,8 @@ pub(super) async fn run(
         let wakeup = rule_loop.informer.feed.next_wakeup();
         let until_wakeup = wakeup.map(|at| at.saturating_duration_since(now.instant));
         let wait = until_wakeup.unwrap_or(POLL_EVERY).min(POLL_EVERY);
-        let event = tokio::time::timeout(wait, rule_loop.informer.next(true)).await;
+        let has_room = true;
+        let event = tokio::time::timeout(wait, rule_loop.informer.next(has_room)).await;
         if let Ok(event) = event {
             rule_loop.on_informer_event(event).await;
         }
@@ -136,16 +137,19 @@ fn new_informer(context: &Context, rule: &RemediationRule) -> Informer {
 }
 
 impl RuleLoop {
+    /// Passes an event to the informer, applies the rule to the new Observations, and then commits their position.
     async fn on_informer_event(&mut self, event: InformerEvent) {
         let event = observations::ignore_updates(event);
         self.informer
             .take(event, self.context.now(), rand::random());
         if let Some(objects) = self.informer.feed.take_batch() {
+            // Status writes during the batch keep the old counts, since the next owner would count the batch again.
             self.status_before_batch = Some(self.status.clone());
             self.apply_to(objects).await;
             self.status_before_batch = None;
             let now = self.context.now();
-            self.informer.feed.on_appended(now, 0);
+            let too_large = 0;
+            self.informer.feed.on_appended(now, too_large);
         }
     }
 
@@ -176,7 +180,7 @@ impl RuleLoop {
             let now = self.context.now().wall;
             let name = self.name_for(&observation);
             if remediations.iter().any(|it| it.name_any() == name) {
-                // By a core that has ended before it counted the remediation.
+                // A previous owner created the remediation, and stopped before it stored the count.
                 self.status.made += 1;
             } else if rules::has_room(&self.stored, &target, remediations.iter(), now) {
                 remediations.extend(self.create_remediation(name, &observation, target).await);
@@ -222,7 +226,7 @@ impl RuleLoop {
         let observed_at = meta.creation_timestamp.as_ref()?.0;
         let rule_created_at = self.stored.metadata.creation_timestamp.as_ref()?.0;
         let is_old = Millis(observed_at.as_millisecond()).plus(MAX_AGE) < self.context.now().wall;
-        // One that has waited too long for its Job is counted.
+        // A rule that runs Jobs keeps an old Observation here, so that it is counted as passed over later.
         if observed_at < rule_created_at || is_old && self.stored.spec.action.run.is_none() {
             return None;
         }
@@ -256,6 +260,7 @@ impl RuleLoop {
         Some(uid)
     }
 
+    /// Lists the remediations in the rule's namespace, and retries until that succeeds.
     async fn list_remediations(&mut self) -> Vec<ZenAgentRemediation> {
         let namespace = self.stored.namespace().unwrap_or_default();
         loop {
@@ -271,7 +276,7 @@ impl RuleLoop {
         tokio::time::sleep(retry_delay(failure)).await;
     }
 
-    /// Returns the name of the remediation that follows from an Observation.
+    /// Derives the name of the remediation or Job from the rule and the Observation's UID, so that all cores agree.
     fn name_for(&self, observation: &Observation) -> String {
         let rule = Identity {
             uid: self.stored.uid().unwrap_or_default(),
@@ -282,7 +287,7 @@ impl RuleLoop {
         names::event(&rule, &observation.uid().unwrap_or_default(), 0)
     }
 
-    /// Creates the remediation, unless it exists already.
+    /// Creates the remediation, and retries transient failures. `None`: it exists already, or is refused.
     async fn create_remediation(
         &mut self,
         name: String,
@@ -334,7 +339,7 @@ impl RuleLoop {
         let count = |it: &RemediationRuleStatus| (it.made, it.passed_over, it.failed);
         let wait = match old {
             Some(old) if *old == status => return,
-            // A message that names the last Observation doesn't count.
+            // A changed message alone isn't urgent: it may name each new Observation.
             Some(old) if !have_same_reasons(&old.conditions, &status.conditions) => Duration::ZERO,
             None => Duration::ZERO,
             Some(old) if count(old) != count(&status) => COUNTS_EVERY,

@@ -46,7 +46,7 @@ impl StepRunner<'_> {
             (Phase::Proposed, self.approval_required(reason, why))
         };
         let mut status = self.stored_status();
-        // An approval that comes with the remediation is looked at next.
+        // The first proposal leaves the generation unobserved, so that an approval in the initial spec still counts.
         if status.phase.is_some() {
             status.observed_generation = self.remediation.metadata.generation;
         }
@@ -86,7 +86,7 @@ impl StepRunner<'_> {
             let ready = self.approval_required(reason, &why);
             return self.write_status(ready, status).await;
         }
-        // Anybody could write the rule before the policy was in force.
+        // A rule older than the admission policy can't approve: anybody could have written it.
         if let Some(rule) = &rule {
             match require_approval_policy(client, &rule.metadata).await {
                 Err(StepError::Permanent(refusal)) => {
@@ -97,7 +97,8 @@ impl StepRunner<'_> {
                 checked => checked?,
             }
         }
-        self.begin(&status.plan.unwrap_or_default(), None).await
+        let approver = None;
+        self.begin(&status.plan.unwrap_or_default(), approver).await
     }
 
     /// Begins a remediation that was approved by a person (`approver`), or in advance by its rule. If the target needs
@@ -131,7 +132,8 @@ impl StepRunner<'_> {
         self.propose(plan, "PlanChanged", why).await
     }
 
-    /// Changes the remediation's target, unless the target shows that this is done.
+    /// Patches or deletes the remediation's target, unless that is done already. If the plan is no longer the approved
+    /// one, proposes the new plan instead.
     pub(super) async fn apply_change(&self) -> StepResult {
         let mut status = self.stored_status();
         let target = self.find_target().await?;
@@ -237,7 +239,8 @@ impl StepRunner<'_> {
     }
 }
 
-/// Returns whether the remediation's change has helped. The error says why that isn't known.
+/// Returns whether a remediation has worked: a deleted target is gone, `verify` is true, or a restart has rolled out.
+/// A patch without `verify` always counts. The error says why the result isn't known.
 fn has_helped(spec: &ZenAgentRemediationSpec, object: Option<&Value>) -> Result<bool, String> {
     match (object, &spec.verify) {
         (None, _) if spec.action.delete.is_some() => Ok(true),

@@ -81,14 +81,15 @@ impl StepRunner<'_> {
         })
     }
 
-    /// Lets the API server try the patch of `object`, or without one its deletion. Returns the values that change.
+    /// Makes a server-side dry run of the patch, or of the deletion if there is no patch. Returns the changed values.
     async fn dry_run(
         &self,
         target: &Found,
         object: &Value,
         patch: Option<&Value>,
     ) -> Result<Vec<FieldChange>, StepError> {
-        let (dry_run, uid) = (true, uid_of(object));
+        let dry_run = true;
+        let uid = uid_of(object);
         let classify = |failure| self.classify_failure(failure, target);
         let Some(patch) = patch else {
             let deleted = self.remediator.delete(target, uid, dry_run).await;
@@ -121,7 +122,7 @@ impl StepRunner<'_> {
         }
     }
 
-    /// Returns how the remediation goes on after the API server has refused to read or change its target.
+    /// Classifies a failed API call on the target. A missing right blocks the step, with the RBAC YAML that grants it.
     pub(super) fn classify_failure(&self, failure: Failure, target: &Found) -> StepError {
         if let Some(refusal) = missing_right(&failure, || self.grant_yaml(&failure, target)) {
             return StepError::Blocked(refusal);
@@ -173,7 +174,7 @@ pub(super) fn retry_delay(failure: &Failure) -> Duration {
 /// Returns the refusal if a call has failed because a right is missing. `grant` returns the YAML that grants it.
 pub(super) fn missing_right(failure: &Failure, grant: impl FnOnce() -> String) -> Option<Refusal> {
     let message = failure.cause.to_string();
-    // A refusal by an admission policy or a quota has other words.
+    // Admission policies and quotas answer 403, too, but only RBAC says "User … cannot …".
     if failure.cause.code() != Some(403) || !message.contains(" cannot ") {
         return None;
     }

@@ -19,8 +19,7 @@ use base::{LogId, Millis};
 /// position is valid only for the settings with which it was reached.
 #[must_use]
 pub fn digest(source: Inside<'_>) -> String {
-    // Fields in their order, and without those that have their default, so that a field that comes later
-    // changes no digest.
+    // Serialization leaves out fields with default values, so that a field added in a later release changes no digest.
     let text = serde_json::to_vec(&source).unwrap_or_default();
     let digest = Sha256::digest(&text);
     let bytes = digest.iter().take(8);
@@ -74,14 +73,14 @@ const fn missed_to_status(missed: Missed) -> ingestor::Missed {
     }
 }
 
-/// Reads from a status to which gateway's journal a loop has last sent.
+/// Parses from `status.source` the id of the journal whose gateway was last used.
 pub(crate) fn stored_log(followed: Option<&Followed>) -> Option<LogId> {
     let log = followed?.log.as_deref()?;
     u32::from_str_radix(log, 16).ok().map(LogId)
 }
 
-/// Reads from an Ingestor's status how far the objects that it follows were read. The result is empty if the status
-/// is about other settings than the current ones, whose digest is `digest`.
+/// Parses the cursor of a source of objects from `status.source`. The cursor is empty if it was stored for other
+/// settings: `followed.of` must equal `digest`, the digest of the current ones.
 #[must_use]
 pub fn progress(followed: Option<&Followed>, digest: &str) -> Progress {
     let Some(followed) = followed.filter(|followed| followed.of == digest) else {
@@ -105,8 +104,8 @@ pub fn progress(followed: Option<&Followed>, digest: &str) -> Progress {
     }
 }
 
-/// Returns since when changes of an Ingestor's objects or logs are read late, as its status says. `None`: they
-/// aren't, or the status is about other settings than those with the digest `digest`.
+/// Returns since when an Ingestor's source lags behind, by its status. `None`: it doesn't, or the status was written
+/// for other settings (`followed.of` isn't their current `digest`).
 #[must_use]
 pub fn behind(ingestor: &Ingestor, digest: &str) -> Option<Millis> {
     let followed = ingestor.status.as_ref()?.source.as_ref();
@@ -123,8 +122,8 @@ fn gap_from_status(followed: &Followed) -> Option<feed::Gap> {
     })
 }
 
-/// Reads from an Ingestor's status how far the logs that it follows were read. `None`: the status is about other
-/// settings than the current ones, whose digest is `digest`, so that reading begins anew.
+/// Parses the cursor of a source of log lines from `status.source`. `None`: there is none, or it was stored for other
+/// settings (`followed.of` isn't their current `digest`), so that reading begins anew.
 #[must_use]
 pub fn lines(followed: Option<&Followed>, digest: &str) -> Option<Lines> {
     let followed = followed.filter(|followed| followed.of == digest)?;
@@ -191,7 +190,7 @@ fn gap_to_status(gap: &feed::Gap) -> Gap {
     }
 }
 
-/// Returns how far a source of log lines has read, in the form that the Ingestor's status has for it.
+/// Converts the cursor of a source of log lines to `status.source`. `digest` identifies the source's settings.
 #[must_use]
 pub fn followed_lines(lines: &Lines, digest: &str) -> Followed {
     let last = lines.last.iter().map(|(container, last)| LastLine {
@@ -217,7 +216,8 @@ pub fn followed_lines(lines: &Lines, digest: &str) -> Followed {
     }
 }
 
-/// Returns the part of an Ingestor's status that says how far the objects that it follows were read.
+/// Converts the cursor of a source of objects to `status.source`. `digest` identifies the source's settings. During a
+/// list, `version` is the `resourceVersion` that was synced before it, and `list` has that of its first page.
 #[must_use]
 pub fn followed(progress: &Progress, digest: &str) -> Followed {
     let text = |version: Option<u64>| version.map(|version| version.to_string());
@@ -244,7 +244,7 @@ pub fn followed(progress: &Progress, digest: &str) -> Followed {
     }
 }
 
-/// Returns whether an Ingestor's status (`stored`) has the reading position in its objects or logs from `reported`.
+/// Returns whether the status (`stored`) already has the `reported` cursor, for the same digest of settings (`of`).
 #[must_use]
 pub fn is_kept(reported: &Followed, stored: Option<&Followed>) -> bool {
     stored.is_some_and(|stored| {

@@ -39,7 +39,7 @@ impl SourceGauges {
     /// Returns a key for sorting: first the sources that are behind for longest, then those that missed changes most
     /// recently, then those with the most changes or log lines.
     fn rank(&self) -> impl Ord + use<> {
-        // Gaps of replaced versions don't count: the newest version of each object was told.
+        // Gaps that only lost intermediate versions don't count: the newest version of each object was delivered.
         let missed = self.missed.iter();
         let missed = missed.filter(|(what, _)| **what != Missed::Replaced);
         let missed = missed.map(|(_, at)| at.0).max();
@@ -120,6 +120,7 @@ impl Collector for IngestorMetrics {
         all.flat_map(Collector::desc).collect()
     }
 
+    /// Builds the series anew for each scrape, for the `MAX_LABELLED` sources that most need attention.
     fn collect(&self) -> Vec<MetricFamily> {
         let Ok(series) = Series::new() else {
             return Vec::new();

@@ -37,7 +37,7 @@ impl Logs {
         }
     }
 
-    /// Processes the changes of the Pods from `feed`, and opens the logs of containers that are due.
+    /// Applies the changes of Pods from `feed`, opens the container logs that are due, and starts a due RBAC check.
     pub(super) fn follow(&mut self, feed: &mut Feed, now: Now) {
         while let Some(pods) = feed.take_batch() {
             self.tails.update_pods(now, &pods);
@@ -45,13 +45,13 @@ impl Logs {
         }
         let gap = feed.progress().gap.map(|gap| gap.missed);
         if matches!(gap, Some(Missed::Deletions | Missed::Restored)) {
-            // Nobody can say which Pods have gone, so that all are listed anew.
+            // Deletions of Pods may have been missed, so all Pods are listed again.
             *feed = Feed::new(cursor::PODS, Progress::default());
             self.tails.relist_pods();
         }
         match feed.standing() {
             FeedState::Follows => self.tails.pod_list_complete(now),
-            // Who may not see the Pods may not read their logs either.
+            // A source that loses the right to list or watch Pods also closes their open logs.
             FeedState::Stands(Trouble::Forbidden(_)) if !self.pending.is_empty() => {
                 self.on_denied(now);
             }

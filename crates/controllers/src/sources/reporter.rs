@@ -80,7 +80,7 @@ impl SourceProgress<'_> {
 }
 
 impl Reporter {
-    /// Creates the reporter of a source. `gaps` is how many gaps the status counts already, and `gap` the last one.
+    /// Creates the reporter of a source. `gap_count` and `last_gap` are those that the status has so far.
     pub(super) fn new(
         sources: Arc<Sources>,
         uid: &IngestorUid,
@@ -113,7 +113,7 @@ impl Reporter {
         }
     }
 
-    /// Returns when to call [`Reporter::report`] at the latest.
+    /// Returns when to call [`Reporter::report`]: when a lag has lasted long enough, or a throttled report is due.
     pub(super) fn next_wakeup(&self) -> Option<Instant> {
         let behind = self.behind_since.filter(|_| !self.counts_as_behind);
         let behind = behind.map(|(since, _)| since + BEHIND_AFTER);
@@ -122,13 +122,14 @@ impl Reporter {
         behind.into_iter().chain(report_at).min()
     }
 
-    /// Returns whether the Ingestor's status (`stored`) says how far its objects or logs were read by now.
+    /// Returns whether the Ingestor's status (`stored`) already has the source's current cursor.
     pub(super) fn is_stored(&self, stored: Option<&Followed>) -> bool {
         let is_in_status = |state: &SourceState| cursor::is_kept(&state.followed, stored);
         !self.has_unreported_events && self.published.as_ref().is_some_and(is_in_status)
     }
 
-    /// Returns since when changes are read late, if that has lasted for at least `BEHIND_AFTER`.
+    /// Tracks since when the source lags behind, possibly from the previous owner's time on. Returns that time for
+    /// the status once the lag has lasted for `BEHIND_AFTER`.
     fn update_behind(&mut self, feed_state: &FeedState, now: Now) -> Option<String> {
         if *feed_state == FeedState::Follows {
             (self.behind_since, self.inherited_behind_since) = (None, None);
@@ -152,8 +153,8 @@ impl Reporter {
         self.gaps = gaps;
     }
 
-    /// Reports the source's state and progress for the Ingestor's status. If only `progress` has changed, without an
-    /// event, there is a report every [`IDLE_EVERY`].
+    /// Reports the source's state and progress for the Ingestor's status. A change of state, lag, gaps or journal is
+    /// reported at once. Progress alone is throttled to [`REPORT_EVERY`], and to [`IDLE_EVERY`] if it has no event.
     pub(super) fn report(
         &mut self,
         now: Now,
@@ -163,10 +164,10 @@ impl Reporter {
     ) {
         if feed_state == FeedState::Begins {
             if self.published.is_none() {
-                // The status keeps what it says.
+                // Nothing is known yet, so the status stays as the previous owner wrote it.
                 return;
             }
-            // A source of lines begins to list its Pods anew when nobody can say which have gone.
+            // A running source of log lines is back at `Begins` while it relists its Pods.
             feed_state = FeedState::CatchesUp;
         }
         let behind_since = self.update_behind(&feed_state, now);
@@ -224,7 +225,8 @@ impl Reporter {
         self.gauges.seen = self.last_check.map_or(0, |check| check.events_sent);
         let behind_since = self.behind_since.filter(|_| self.counts_as_behind);
         self.gauges.behind_since = behind_since.map(|(since, _)| since);
-        let (sources, gauges) = (&self.sources, self.gauges.clone());
+        let sources = &self.sources;
+        let gauges = self.gauges.clone();
         sources.publish(&self.uid, state.clone(), gauges, &self.stop);
         self.published = Some(state);
     }

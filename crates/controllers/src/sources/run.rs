@@ -61,8 +61,8 @@ pub(super) struct Source {
 }
 
 impl Source {
-    /// Creates the source of an Ingestor, which continues from where the Ingestor's status says. `digest` is the digest
-    /// of the source's fields: if the status has another one, the source begins anew.
+    /// Creates the source of an Ingestor's objects or log lines, which resumes from the cursor in the status. `digest`
+    /// identifies the source's settings: if the status has another one, the source begins anew.
     pub(super) fn new(
         context: Arc<Context>,
         sources: Arc<Sources>,
@@ -121,7 +121,7 @@ impl Source {
         let clock = Arc::clone(&self.context.clock);
         loop {
             let now = self.context.now();
-            // Before anything is reported: a quiet watch counts only after some time.
+            // The tick precedes the report, since it marks a watch without changes as established after a while.
             self.informer.feed.on_tick(now.instant);
             if let Some(logs) = &mut self.logs {
                 logs.follow(&mut self.informer.feed, now);
@@ -165,7 +165,7 @@ impl Source {
         }
     }
 
-    /// Notes the time if changes from the API server now begin to wait for a journal.
+    /// Records when the first of the buffered changes was read, for the metric of the append latency.
     fn note_buffered_changes(&mut self, now: Instant) {
         let has_changes = match &self.logs {
             Some(logs) => logs.tails.has_lines(),
@@ -187,7 +187,8 @@ impl Source {
         Some(objects.map(|object| object_event(uid, object)).collect())
     }
 
-    /// Sends the next changes as events to a gateway's journal, if one takes them and this core may write now.
+    /// Starts to append the next batch of events to a gateway's journal. If no gateway is available, the batch waits
+    /// for up to `HOLD_BATCH_FOR`, and then fails.
     fn append(&mut self) {
         let now = self.context.clock.instant();
         if self.appending.is_none() && self.waiting_batch.is_none() {
@@ -215,7 +216,8 @@ impl Source {
         }
     }
 
-    /// Returns the gateway's journal that takes events at the moment, or the reason why there is none.
+    /// Returns the gateway for the next batch, or the reason why there is none. A source without a stored cursor has
+    /// new settings, and waits until the gateway has loaded them.
     fn choose_gateway(&mut self) -> Result<Arc<dyn Gateway>, Trouble> {
         let no_gateway = |why: &str| Trouble::NoGateway(why.to_owned());
         if !self.context.ownership.may_write() {
@@ -279,6 +281,7 @@ impl Source {
         }
     }
 
+    /// Reports the state and progress of the source for the Ingestor's status and the metrics.
     fn report(&mut self) {
         let mut state = self.informer.feed.standing();
         let mut progress = SourceProgress::Objects(self.informer.feed.progress());

@@ -5,11 +5,13 @@ use super::{API_BACKOFF, Feed, MOST_BYTES, MOST_OBJECTS, Step};
 use crate::{Ask, List, Missed, Now, Object, Page, WatchPosition, backoff, sweep::Sweep};
 
 impl Feed {
+    /// Discards the sweep, which is the search for deleted objects by comparing an earlier list with the current one.
     pub(super) fn reset_sweep(&mut self) {
         (self.sweep, self.swept_version, self.after_sweep) = (None, None, None);
     }
 
-    /// Returns the request for the next page: of the earlier list if the sweep needs one, else of the current list.
+    /// Returns the request for the next page of a list. If deletions count, a relist starts a sweep: it also pages
+    /// through the list as of the last synced `resourceVersion`, to find the objects that were deleted since.
     pub(super) fn next_page_request(&mut self, list: &List) -> Ask {
         let limit = self.page_limit;
         if self.following.deletions
@@ -35,7 +37,8 @@ impl Feed {
         Ask::Page { limit, token }
     }
 
-    /// Processes a page of the current list. The API server's answer had this many `bytes`.
+    /// Processes a page of the current list: buffers the objects that the journal lacks, and advances the position.
+    /// While a sweep (the comparison with an earlier list that finds deletions) runs, the position isn't committed.
     pub fn on_page(&mut self, now: Now, page: Page, bytes: usize) {
         let Some(WatchPosition::Within(list)) = self.position.take() else {
             return;
@@ -78,7 +81,8 @@ impl Feed {
         }
     }
 
-    /// Processes a page of the earlier list, to find deleted objects. The API server's answer had this many `bytes`.
+    /// Processes a page of the list as of an earlier `resourceVersion`. The sweep compares it with the current list,
+    /// to find deleted objects.
     pub fn on_earlier_page(&mut self, now: Now, page: Page, bytes: usize) {
         self.adapt_page_size(&page, bytes);
         if let Some(sweep) = &mut self.sweep {
@@ -105,13 +109,13 @@ impl Feed {
             self.expirations = self.expirations.saturating_add(1);
         }
         if !must_relist && self.sweep.is_some() {
-            // Nothing is committed while a sweep runs.
+            // The position isn't committed while the search for deleted objects (the sweep) runs.
             self.position = Some(list);
         } else {
             self.reset_sweep();
             self.advance_to(now, list);
         }
-        // From the second time in a row, the server drops versions faster than it lists the objects.
+        // A second relist in a row backs off: the server expires versions faster than the objects can be listed.
         self.step = if self.expirations > 1 {
             Step::Waiting(now.instant + backoff(self.expirations, API_BACKOFF, jitter))
         } else {
@@ -119,7 +123,7 @@ impl Feed {
         };
     }
 
-    /// Sets how many objects to request with the next page of a list, by the size of the objects in this page.
+    /// Records that a page has arrived: clears the API errors, and sizes the next page by this page's objects.
     fn adapt_page_size(&mut self, page: &Page, bytes: usize) {
         (self.api_failures, self.api_trouble) = (0, None);
         self.step = Step::Continue;
@@ -136,8 +140,9 @@ impl Feed {
         }
     }
 
-    /// Ends the sweep once both lists are compared. If the earlier list is where another core stopped, records a gap:
-    /// that core may have reported objects that were created and deleted between the two lists, so that neither has them.
+    /// Ends the sweep (the search for deleted objects) once the earlier and the current list are fully compared.
+    /// Records a gap if the earlier list is at the version where another core stopped: that core may have reported
+    /// objects that were created and deleted between the two lists, and these deletions can't be found.
     fn finish_sweep_if_done(&mut self, now: Now) {
         let Some(sweep) = self.sweep.take_if(|sweep| sweep.is_done()) else {
             return;
@@ -149,7 +154,7 @@ impl Feed {
         }
     }
 
-    /// Goes on with a watch, once the list is read to its end and the sweep is over.
+    /// Switches from listing to watching, once the last page is read and the search for deleted objects is over.
     fn finish_list_if_done(&mut self, now: Now) {
         if self.sweep.is_none()
             && let Some(position) = self.after_sweep.take()

@@ -27,7 +27,7 @@ impl Feed {
         self.position.as_ref().map_or(0, WatchPosition::newest)
     }
 
-    /// Takes a watch as granted once it has been open for `GRANTED_AFTER`.
+    /// Treats a quiet watch as accepted by the API server once it has stayed open for `GRANTED_AFTER`.
     pub fn on_tick(&mut self, now: Instant) {
         if let Step::Watching { opened_at, .. } = self.step
             && now.saturating_duration_since(opened_at) >= GRANTED_AFTER
@@ -62,10 +62,10 @@ impl Feed {
         }
     }
 
-    /// Handles a watch that has ended without an error.
+    /// Handles a watch that has ended without an error. An end near the requested timeout is normal.
     ///
-    /// Kubernetes keeps no `events` in its watch cache. So their watches have no bookmarks, and one from a
-    /// forgotten version may end at once instead of an error 410.
+    /// An immediate end without any change counts as 410 Gone. Kubernetes keeps no `events` in its watch cache, so
+    /// their watches have no bookmarks, and one from an expired version may just end. Any other end is a failure.
     pub fn on_watch_ended(&mut self, now: Now, jitter: f64) {
         let Step::Watching {
             opened_at,
@@ -92,6 +92,7 @@ impl Feed {
         }
     }
 
+    /// Records that the API server has accepted the watch, and clears earlier errors.
     fn mark_watch_granted(&mut self) {
         self.is_watch_granted = true;
         (self.api_trouble, self.expirations) = (None, 0);

@@ -9,13 +9,15 @@ use super::{
 use crate::Gap;
 
 impl Tail {
-    /// Creates the state of a container, given its last line in the journal, and the last run that is there in full.
+    /// Creates the reading state of a container's log. `last_stored` is its last line in the journal. `completed_run`
+    /// is the restart count of the last run whose whole log the journal has.
     fn new(
         pod: Box<str>,
         status: ContainerLog,
         mut last_stored: Option<Last>,
         completed_run: Option<u32>,
     ) -> Self {
+        // A line may have been stored under an outdated restart count. Its timestamp shows to which run it belongs.
         if let Some(last) = &mut last_stored
             && status.is_from_current_run(last.mark.nanos)
         {
@@ -44,7 +46,8 @@ impl Tail {
             .max(self.last_read.map(|last| last.restarts))
     }
 
-    /// Returns the restart count of the container's run whose log is to be read next; `None`: all logs were read.
+    /// Returns the restart count of the container's run whose log is to be read next: the previous run if its log is
+    /// available and not fully read, else the current one. `None`: all logs were read.
     pub(super) fn next_run_to_read(&self) -> Option<u32> {
         let current = self.status.restarts;
         if self.status.has_previous
@@ -89,6 +92,7 @@ impl Tails {
         if !is_finished && !is_deleted {
             return;
         }
+        // The map is sorted by Pod UID, so the empty name is the lower bound of this Pod's containers.
         let first = Container {
             pod: uid.into(),
             name: "".into(),
@@ -96,7 +100,8 @@ impl Tails {
         let tails = self.tails.range_mut(first..);
         let mut finished = Vec::new();
         for (container, tail) in tails.take_while(|(container, _)| *container.pod == *uid) {
-            (tail.is_deleted, tail.is_listed) = (tail.is_deleted || is_deleted, true);
+            tail.is_deleted |= is_deleted;
+            tail.is_listed = true;
             if is_finished && !tail.status.is_finished {
                 (tail.status.is_running, tail.status.is_finished) = (false, true);
                 if matches!(tail.step, Step::Waiting(_)) {
@@ -141,8 +146,8 @@ impl Tails {
         }
     }
 
-    /// Records that the list of Pods is read to its end. If Pods were deleted since the journal got their last log
-    /// line, their later lines are lost.
+    /// Records that all Pods are listed, and drops the containers of Pods that weren't in the list. A stored cursor
+    /// without a container is recorded as a gap: its Pod was deleted, and the lines after the cursor are lost.
     pub fn pod_list_complete(&mut self, now: Now) {
         if std::mem::replace(&mut self.is_pod_list_complete, true) {
             return;
@@ -216,9 +221,9 @@ impl Tails {
         }
     }
 
-    /// Extends the gap that says that there are more containers than can be followed, so that the status keeps it.
+    /// Renews the reported gap while there are more containers than can be followed, so that the status keeps it.
     pub(super) fn extend_overflow_gap(&mut self, now: Now) {
-        // Another gap is shown for as long before it gives way.
+        // The last gap, whatever its cause, is replaced only after it has been shown for a full interval.
         let reported_at = self.progress.gap.map_or(0, |gap| gap.until.0);
         if let Some(since) = self.overflow_since
             && now.wall.0.saturating_sub(reported_at) >= REPORT_OVERFLOW_EVERY

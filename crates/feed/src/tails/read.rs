@@ -23,7 +23,8 @@ impl Tail {
 }
 
 impl Tails {
-    /// Returns the next log to read from the API server, if there is one.
+    /// Returns the request for the next container log that is due, and marks that log as being read. Records a gap if
+    /// an earlier run of the container wasn't read to its end.
     pub fn next_log(&mut self, now: Now) -> Option<Log> {
         let is_scan_due = self.scan_at.is_some_and(|at| at <= now.instant);
         if !(self.needs_scan || is_scan_due) {
@@ -33,7 +34,7 @@ impl Tails {
         // After a denial, a single log is opened first, to see whether the right is there again.
         let is_probing = self.is_denied && self.tails.values().any(is_reading);
         if is_probing {
-            // What becomes of that one says when to go on.
+            // The result of that request triggers the next scan.
             (self.needs_scan, self.scan_at) = (false, None);
             return None;
         }
@@ -72,7 +73,7 @@ impl Tails {
         Some(log)
     }
 
-    /// Records that there is no log to read now, and when the first wait for a log is over.
+    /// Schedules the next scan for due logs at the earliest end of a backoff, and notes whether a log keeps failing.
     fn schedule_wakeup(&mut self) {
         let followed = self.tails.values().filter(|tail| tail.is_followed);
         self.is_failing = followed.clone().any(|tail| tail.failures >= FAILING_FROM);
@@ -94,7 +95,10 @@ impl Tails {
         }
     }
 
-    /// Processes a line of a container's log, which begins with its time. `is_cut`: this is only its beginning.
+    /// Buffers a timestamped line of a container's log, unless it was read before. A long line may be truncated.
+    ///
+    /// A reopened log repeats lines up to `skip_until`, the last line that was read. Newer lines that arrive before
+    /// that one are held back: they are dropped as repeats if it arrives, and buffered if it doesn't come soon.
     pub fn on_line(&mut self, now: Now, container: &Container, line: &Bytes, is_cut: bool) {
         let parsed = parse_line(line);
         if let Some(tail) = self.tails.get_mut(container)
@@ -139,7 +143,7 @@ impl Tails {
             return;
         }
         tail.held_lines.push(line);
-        // What a container writes to its two outputs may lie in another order than its times, by moments.
+        // Lines of stdout and stderr may be slightly out of timestamp order, so the awaited line may still come.
         let is_near = nanos.saturating_sub(resume_mark.nanos) < REORDER_NANOS;
         let bytes: usize = tail.held_lines.iter().map(|line| line.text.len()).sum();
         if !is_near || tail.held_lines.len() >= MAX_HELD || bytes >= MAX_HELD_BYTES {
@@ -148,9 +152,8 @@ impl Tails {
         }
     }
 
-    /// Corrects the restart count under which a log is being read, if a line's time shows that the log is that of
-    /// the container's present run. While a container is started again, its Pod may still show the run before, and
-    /// the log was opened as the log of that one.
+    /// Corrects the restart count of an open log if a line's timestamp shows that it is the log of the current run.
+    /// A Pod's status lags behind a restart, so the new run's log may have been opened under the old count.
     fn correct_restart_count(&mut self, now: Now, container: &Container, nanos: i64) {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
@@ -166,7 +169,7 @@ impl Tails {
         let last_line = tail.last_read.map(|last| last.mark.millis());
         let gap_start = last_line.unwrap_or(self.progress.since);
         log.restarts = restarts;
-        // The last line that was read stands in the log of the previous run.
+        // The last line that was read belongs to the previous run, so this log has no repeats to skip.
         log.skip_until = None;
         for line in std::mem::take(&mut tail.held_lines) {
             self.buffer_line(now, Line { restarts, ..line });
@@ -176,8 +179,8 @@ impl Tails {
         }
     }
 
-    /// Takes the held lines as new, since the log doesn't have the last line that was read before. Records a gap:
-    /// lines before them may be missing.
+    /// Buffers the lines that were held back as possible repeats, and records a gap. The reopened log no longer has
+    /// the last line that was read, so the held lines are new, and lines before them may be missing.
     fn release_held_lines(&mut self, now: Now, container: &Container) {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
@@ -201,7 +204,8 @@ impl Tails {
         self.buffer.push(line);
     }
 
-    /// Handles the end of a container's log.
+    /// Handles the end of a log stream. A followed log is reopened after a backoff. Any other log is read again until
+    /// a read brings no new line, which completes that run of the container.
     pub fn on_log_ended(&mut self, now: Now, container: &Container, jitter: f64) {
         self.needs_scan = true;
         let Some(tail) = self.tails.get_mut(container) else {
@@ -219,7 +223,7 @@ impl Tails {
             if log.skip_until.is_none() {
                 tail.followed_to_end = Some(log.restarts);
             }
-            // Whether all was read is only known when it is read again after the container's end.
+            // Only a read after the container has ended can show that no line is left.
             self.back_off(now, container, ENDED_BACKOFF, jitter);
             return;
         }
@@ -230,8 +234,8 @@ impl Tails {
             return;
         };
         (tail.step, tail.failures) = (Step::Idle, 0);
-        // Where a node dies while it answers, the API server ends the answer as if it were whole. So a log was read
-        // to its end when its last line is the same as before.
+        // If a node dies mid-stream, the API server ends the response without an error. So the log counts as
+        // complete only if this read has brought no new line.
         if tail.last_read == log.read_before {
             tail.is_at_end = log.restarts == tail.status.restarts;
             tail.completed_run = Some(log.restarts);
@@ -252,7 +256,7 @@ impl Tails {
         let Some(log) = tail.open_log() else {
             return;
         };
-        // Its file may be missing for a moment, and a kubelet that has just begun doesn't know its Pods yet.
+        // A missing log is retried at first: its file may be absent briefly, or a new kubelet may not know the Pod yet.
         let is_permanent = tail.is_deleted || tail.failures >= FAILING_FROM;
         match why {
             Unread::Denied => self.on_denied(now),
@@ -264,7 +268,7 @@ impl Tails {
             Unread::Nothing if !log.follows && is_permanent => {
                 tail.completed_run = Some(log.restarts);
                 (tail.step, tail.failures) = (Step::Idle, 0);
-                // Nothing is missing where the log went after it was read to its end, as in every rollout.
+                // A log that vanishes after it was read to its end, as in every rollout, leaves no gap.
                 if !tail.is_at_end {
                     let since = tail.gap_start(log.restarts, self.progress.since);
                     self.record_gap(now, Missed::Lines, since);
@@ -279,6 +283,7 @@ impl Tails {
         }
     }
 
+    /// Delays the next read of a container's log by an exponential backoff, or drops the container if its Pod is gone.
     fn back_off(&mut self, now: Now, container: &Container, bounds: Waits, jitter: f64) {
         if let Some(tail) = self.tails.get_mut(container) {
             tail.failures = tail.failures.saturating_add(1);
@@ -288,8 +293,8 @@ impl Tails {
         self.drop_if_deleted(now, container);
     }
 
-    /// Returns the Pod and the container whose log the caller should request, only to see whether this core still
-    /// has the right to read logs. `None`: no such check is due now.
+    /// Returns the names of a Pod and a container whose log the caller should request as an RBAC check, since open
+    /// streams outlive a revoked right. `None`: no check is due. The same timer renews the gap for too many containers.
     pub fn container_to_probe(&mut self, now: Now) -> Option<(Box<str>, Box<str>)> {
         let probed_at = *self.probed_at.get_or_insert(now.instant);
         if now.instant.saturating_duration_since(probed_at) < PROBE_EVERY {

@@ -29,8 +29,8 @@ const RECOUNT_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration:
 const LIMIT_REACHED: &str = "LimitReached";
 
 impl RuleLoop {
-    /// Starts the Job for an Observation as soon as that is possible, or counts the Observation as passed over after
-    /// a day. Meanwhile the status says what is missing.
+    /// Retries until the Job for an Observation has started, or the Observation is a day old and counts as passed
+    /// over. Meanwhile the rule's status says what blocks the Job.
     pub(super) async fn start_job_when_possible(
         &mut self,
         observation: &Observation,
@@ -88,7 +88,7 @@ impl RuleLoop {
         let variables = compiled.and_then(|rule| rule.variables(&observation.spec));
         let variables = variables.map_err(|why| StepError::permanent("ExpressionErrors", why))?;
         match require_approval_policy(&self.context.client, &self.stored.metadata).await {
-            // The Observation waits until there is a new rule.
+            // The rule is older than the admission policy. The Observation waits until the rule is created again.
             Err(StepError::Permanent(refusal)) => return Err(StepError::Blocked(refusal)),
             checked => checked?,
         }
@@ -125,13 +125,13 @@ impl RuleLoop {
             return Err(StepError::Blocked(Refusal::new(LIMIT_REACHED, why)));
         }
         if self.context.status_owner(&self.namespace_uid).is_none() {
-            // Another core may start Jobs.
+            // Another core may start Jobs meanwhile, so the cached count is dropped.
             self.unfinished_jobs = None;
             return Ok(false);
         }
         match remediator.start(&name, &job).await {
             Ok(()) => self.unfinished_jobs = Some(unfinished + 1),
-            // By a core that has ended before it counted the Job.
+            // A previous owner created the Job, and stopped before it stored the count.
             Err(failure) if is_already_exists(&failure) => {}
             Err(failure) => {
                 // The API server may have created the Job.
@@ -149,7 +149,7 @@ fn is_already_exists(failure: &Failure) -> bool {
     matches!(&failure.cause, Cause::Refused { reason, .. } if reason == "AlreadyExists")
 }
 
-/// Returns how an Observation goes on after the API server has refused a call for its Job.
+/// Classifies a failed API call for a Job. A missing right blocks it, with the RBAC YAML that grants the right.
 fn classify_job_failure(failure: Failure, namespace: &str) -> StepError {
     let (verb, object) = (failure.verb, &failure.object);
     let grant = || {
