@@ -66,8 +66,8 @@ impl GatewayChoice {
     }
 
     /// Returns the gateway for the next events: the same as before (`log` is its journal's id), else one chosen by
-    /// rendezvous hashing. A failover waits for `FAILOVER_AFTER`, and until `may_fail_over` confirms that the status has
-    /// the current position. Otherwise the second journal could get events that the first one has.
+    /// rendezvous hashing. A failover waits for `FAILOVER_AFTER`, and until `may_fail_over` confirms that the status
+    /// has the current position. Otherwise the second journal could get events that the first one has.
     pub(crate) fn choose(
         &mut self,
         context: &Context,
