@@ -46,10 +46,8 @@ pub fn covers(applied: &[Applied], item: ItemId) -> bool {
         .any(|entry| (entry.position, entry.index) >= item.position_and_index())
 }
 
-/// Returns whether an Observation leaves out `item`, one part of a split event, although its list of counted parts
-/// seems to include it (see [`covers`]). Parts are written in order, so if a later part of the same event created
-/// the Observation, the API server must have refused `item` before. `created_by` is the id of the part that created
-/// the Observation, as `log/position/index`.
+/// Returns whether a later item of the same split event created the Observation. Items are written in order, so `item`
+/// was refused before and isn't counted, whatever [`covers`] says. `created_by` is `log/position/index`.
 #[must_use]
 pub fn behind(item: ItemId, created_by: &str) -> bool {
     let Some((record, index)) = created_by.rsplit_once('/') else {
@@ -59,9 +57,8 @@ pub fn behind(item: ItemId, created_by: &str) -> bool {
     record == item.record.to_string() && index.is_some_and(|index| index > item.index)
 }
 
-/// Adds events, or parts of split events, to `base`, the spec of an Observation that counts several events: to its
-/// count and its first and last time. None of them may be in that count already. Each comes with the spec of the
-/// Observation that it would become if it were the only event.
+/// Adds `items` to `base`, the spec of an aggregated Observation: to its count, first and last time, and `applied`.
+/// Each item comes with the spec that it would have alone. None of them may be counted already.
 #[must_use]
 pub fn add<'a>(
     mut base: ObservationSpec,
@@ -76,6 +73,7 @@ pub fn add<'a>(
     base
 }
 
+/// Advances the entry for `item`'s journal in `applied`, the list of the last counted item from each journal.
 fn mark_applied(applied: &mut Vec<Applied>, item: ItemId) {
     let log = item.record.log.to_string();
     let (position, index) = item.position_and_index();

@@ -194,6 +194,7 @@ pub fn listed<N: AsRef<str>, V: AsRef<str>>(pairs: &[(N, V)]) -> Value {
     })
 }
 
+/// Builds a CEL map from each name in `pairs` to the result of `combine` for all values of that name.
 fn grouped<N: AsRef<str>, V: AsRef<str>>(
     pairs: &[(N, V)],
     value: impl Fn(&[&str]) -> Value,

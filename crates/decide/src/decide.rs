@@ -93,7 +93,8 @@ impl Compiled {
         }
     }
 
-    /// Returns the values of the request's variables, such as `body`, that at least one CEL expression uses.
+    /// Builds the CEL variables of a request, such as `body`, but only those that an expression uses. An unreadable
+    /// body gives a dead letter for the whole event.
     fn inputs(&self, event: &Event) -> Result<Inputs, Letter> {
         let mut inputs = Inputs::default();
         let mut set = |variable, make: &dyn Fn() -> Value| {
@@ -131,6 +132,8 @@ impl Compiled {
         Ok(inputs)
     }
 
+    /// Splits an event into items by `explode`, if there is one, and decides on each item of the current batch. Items
+    /// beyond the batch become one dead letter, whose replay continues with them.
     fn decide_items(
         &self,
         mut inputs: Inputs,
@@ -147,7 +150,7 @@ impl Compiled {
             ),
         };
         let count = items.as_ref().map_or(1, |items| items.len());
-        // A body has fewer values than that.
+        // The limit on a body's values keeps the count far below `u32::MAX`.
         let count = u32::try_from(count).unwrap_or(u32::MAX);
         let indices = indices_to_process(&record.event.origin, count)?;
         let batch_size = usize::try_from(indices.end - indices.start).unwrap_or(usize::MAX);
@@ -185,6 +188,7 @@ impl Compiled {
         Ok(verdicts)
     }
 
+    /// Decides what one item of an event becomes: normalizes and filters it, and derives its Observation's name.
     fn decide_item(&self, record: &Record, index: u32, evaluation: &mut Evaluation<'_>) -> Verdict {
         let event = &record.event;
         let ingestor = &self.spec.ingestor;
@@ -294,10 +298,9 @@ impl Compiled {
     }
 }
 
-/// Returns the indices of the parts to process now, if an event was split into `count` parts. Of a new event, these
-/// are the first `limits::EXPLODED_ITEMS`; each further batch of that size waits as one dead letter, with the index
-/// of its first part, until somebody replays it. If a dead letter about one part or batch is replayed, only that is
-/// processed, and if it is about the whole event, the same parts as of a new one.
+/// Returns which of an event's `count` items to process now. A new event, or a replay of a whole one, gets the first
+/// batch of `limits::EXPLODED_ITEMS`. A replayed dead letter at the start of a later batch gets that batch. Any other
+/// replayed dead letter gets only its own item.
 fn indices_to_process(origin: &Origin, count: u32) -> Result<Range<u32>, Letter> {
     let max_batch = u32::try_from(limits::EXPLODED_ITEMS).unwrap_or(u32::MAX);
     let index = match origin {

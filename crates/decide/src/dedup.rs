@@ -76,13 +76,13 @@ pub struct Window {
 }
 
 impl Window {
-    /// Returns the time window that contains `at`; all windows last `millis`. The fingerprint shifts the windows,
-    /// so that those of different fingerprints don't all end at the same time.
+    /// Returns the deduplication window that contains `at`; each lasts `length_ms`. The windows are offset by an amount
+    /// taken from the fingerprint, so that those of different fingerprints don't all end at the same time.
     #[must_use]
     pub fn of(fingerprint: &[u8; 32], at: Millis, millis: i64) -> Self {
         let length = millis.max(1);
         let [a, b, c, d, e, f, g, ..] = *fingerprint;
-        // 56 bits: never negative.
+        // Seven bytes keep the number positive.
         let hash = i64::from_be_bytes([0, a, b, c, d, e, f, g]);
         let shift = hash % length;
         let number = at.0.saturating_sub(shift).div_euclid(length);
@@ -192,6 +192,7 @@ impl Compiled {
     }
 }
 
+/// Returns the path's segments if an entry of `dedup.fields` names a field of the Observation, and so isn't CEL.
 fn observation_field(text: &str) -> Option<Vec<String>> {
     let is_detail = text.strip_prefix("details.").is_some_and(|name| {
         !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')
@@ -252,11 +253,11 @@ pub(super) fn encode(value: &Value, budget: &mut Budget, out: &mut Vec<u8>) -> R
         Value::Uint(uint) => write_tagged(b'i', uint.to_string().as_bytes(), out),
         Value::Double(double) => match whole(*double) {
             Some(int) => write_tagged(b'i', int.to_string().as_bytes(), out),
-            // An unsigned integer may be equal to this double, and is encoded as here.
+            // A whole double above `i64::MAX` and below 2^64 must encode like the equal `Uint`.
             None if double.fract() == 0.0 && (0.0..1.844_674_407_370_955_2e19).contains(double) => {
                 write_tagged(b'i', format!("{double:.0}").as_bytes(), out);
             }
-            // Every NaN is the same one here.
+            // All NaNs encode alike.
             None if double.is_nan() => write_tagged(b'd', b"nan", out),
             None => write_tagged(b'd', &double.to_bits().to_be_bytes(), out),
         },

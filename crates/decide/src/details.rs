@@ -27,7 +27,7 @@ pub(super) fn fit_to_limit(details: Map<String, Json>, max_bytes: usize) -> Map<
     if text.len() <= max_bytes {
         return details;
     }
-    // Key, colon, comma and quotes; an escape in a name is rare and at most six bytes long.
+    // An upper bound: escaping makes a name at most 6 times as long, and quotes, colon and comma take 4 bytes.
     let size = |name: &str, value: &Json| value.to_string().len() + 6 * name.len() + 4;
     let mut sized: Vec<(usize, String, Json)> = details
         .into_iter()

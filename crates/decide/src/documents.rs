@@ -229,6 +229,7 @@ impl Lines {
         all
     }
 
+    /// Returns the line of the field at `path` below this node, or else of its nearest ancestor that has one.
     fn line_of(&self, path: &str) -> Option<u64> {
         let path = path.strip_prefix('.').unwrap_or(path);
         self.first_path_segment(path)
@@ -254,7 +255,7 @@ impl Lines {
     }
 }
 
-/// Returns the rest of a field's path behind the field `name`. The path may have the name in brackets.
+/// Strips the leading field `name`, written as `name` or `[name]`, from a path; `None` if the path begins otherwise.
 fn path_after<'p>(path: &'p str, name: &str) -> Option<&'p str> {
     let bare = path
         .strip_prefix(name)
@@ -279,7 +280,7 @@ fn text_at(at: Location, text: &str) -> Option<&str> {
     text.get(usize::try_from(at.span().byte_offset()?).ok()?..)
 }
 
-/// Returns whether the YAML text at this location is written without quotes.
+/// Returns whether the YAML scalar at this location is plain: neither quoted nor a block (`|`, `>`).
 fn is_plain(at: Location, text: &str) -> bool {
     text_at(at, text).is_some_and(|rest| !rest.starts_with(['"', '\'', '|', '>']))
 }
@@ -312,7 +313,7 @@ fn is_flow(node: &Spanned<Node>, text: &str) -> bool {
     match &node.value {
         Node::Scalar(_) => false,
         Node::Fields(_) => written.starts_with('{'),
-        // A list whose dashes aren't indented has the location of its first item.
+        // An unindented block list has the location of its first item, so the `[` may belong to that item.
         Node::Items(items) => {
             let first = items.first().map(|first| first.referenced);
             written.starts_with('[') && first.and_then(|at| text_at(at, text)) != Some(written)
@@ -320,7 +321,8 @@ fn is_flow(node: &Spanned<Node>, text: &str) -> bool {
     }
 }
 
-/// Splits a YAML node into its value and its line numbers. `in_flow` is true within `{ }` or `[ ]`.
+/// Converts a YAML node to its JSON value and a tree of line numbers, with notes on what kubectl would read
+/// differently. `in_flow` is true within `{ }` or `[ ]`. Returns `None` if the node nests deeper than `depth`.
 fn split(node: Spanned<Node>, text: &str, depth: usize, in_flow: bool) -> Option<(Value, Lines)> {
     let depth = depth.checked_sub(1)?;
     let line = Some(node.referenced.line()).filter(|line| *line > 0);

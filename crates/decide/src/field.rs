@@ -124,7 +124,7 @@ impl Field {
                 }
                 let replaced = cel::plain(&value).and_then(|text| {
                     let mapped = map.get(&text);
-                    // kubectl stores the names `on` and `off` as `true` and `false`, unless they have quotes.
+                    // kubectl stores an unquoted key like `on` as `true`. Dialect 0 (old specs) ignores that.
                     let boolean = vocabulary::truth(&text).filter(|_| evaluation.dialect > 0);
                     mapped.or_else(|| map.get(&boolean?.to_string())).cloned()
                 });
@@ -141,9 +141,8 @@ impl Field {
         }
     }
 
-    /// Returns the field's value, converted by `make`. If the event has no value, or `make` can't convert it, this
-    /// is the field's default. An error of `make` is recorded; if `make` returns `Ok(None)`, the value is one such
-    /// as `N/A`, which counts as absent.
+    /// Evaluates the field and converts its value, falling back to the field's default. `convert` returns `Ok(None)`
+    /// for a placeholder such as `N/A`. The reason for a placeholder or an error is recorded in `evaluation`.
     pub(super) fn read<T>(
         &self,
         evaluation: &mut Evaluation<'_>,

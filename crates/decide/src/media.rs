@@ -9,14 +9,14 @@ use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 /// different ones.
 #[must_use]
 pub fn essence(content_type: &str) -> Option<&str> {
-    // The usual one needs no search.
+    // The most common value needs no parsing.
     if content_type == "application/json" {
         return Some(content_type);
     }
     let parts = content_type.split(',').filter_map(|part| {
         let part = part.trim().trim_start_matches('"');
         let end = part.find(|c: char| matches!(c, ';' | '"') || c.is_whitespace());
-        // What has no slash is a parameter behind a comma.
+        // A part without a slash is a parameter after a comma, not a type.
         part.get(..end.unwrap_or(part.len()))
             .filter(|part| part.contains('/'))
     });

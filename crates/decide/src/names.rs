@@ -55,8 +55,8 @@ pub fn window(ingestor: &Identity, fingerprint: &[u8; 32], number: i64) -> Strin
     build_name(ingestor, &[uid, b"window", fingerprint, number.as_bytes()])
 }
 
-/// Returns the name of the Observation that follows another one of the same fingerprint and window, because an
-/// alert has ended or fires again. `before` is the UID of that other one.
+/// Returns the name of an alert's next Observation in a deduplication window, when it has ended or fires again. The
+/// name is derived from the UID of the previous Observation.
 #[must_use]
 pub fn after(ingestor: &Identity, before: &str) -> String {
     build_name(
@@ -90,9 +90,8 @@ pub fn is_given(event_id: &str) -> bool {
     origin.is_some_and(|origin| PROVIDERS.contains(&origin)) && !event_id.contains('~')
 }
 
-/// Returns whether the event's provider may change the body when it repeats a delivery, so that the id alone
-/// identifies the event. Gateways know this from the scheme that has verified the request, and cores only from the
-/// event.
+/// Returns whether the event's provider may change the body in a redelivery, so that the id alone identifies the event.
+/// The id's prefix before `/` says where the id came from, such as the signature scheme.
 #[must_use]
 pub fn is_rewritten(event: &Event) -> bool {
     let header = |name: &str| {
@@ -104,7 +103,7 @@ pub fn is_rewritten(event: &Event) -> bool {
     match event.event_id.split_once('/') {
         Some(("stripe" | "slack" | "gitlabToken", _)) => true,
         Some(("standardWebhooks", _)) => is_gitlab(),
-        // GitLab names its deliveries in this header, which an Ingestor reads by default.
+        // GitLab sends its delivery id in `Idempotency-Key`, the header that an Ingestor reads by default.
         Some(("header", id)) => is_gitlab() && header("idempotency-key") == Some(id),
         Some(_) | None => false,
     }
@@ -132,6 +131,7 @@ fn build_name(ingestor: &Identity, fields: &[&[u8]]) -> String {
     [prefix, "-", &hash(fields)].concat()
 }
 
+/// Returns the first [`HASH_CHARS`] base32 digits of the fields' SHA-256.
 fn hash(fields: &[&[u8]]) -> String {
     let digest = digest(fields);
     let mut text = String::with_capacity(HASH_CHARS);

@@ -64,6 +64,7 @@ pub(super) struct MissingField {
 }
 
 impl Compiled {
+    /// Compiles the fields of `normalize`, and adds mistakes to `errors`. Each field's closure validates its constants.
     pub(super) fn new(normalize: &Normalize, scope: Scope, errors: &mut Vec<CompileError>) -> Self {
         let mut field = |name: &str, field, check| {
             Field::new(&format!("normalize.{name}"), field, scope, check, errors)
@@ -159,8 +160,7 @@ impl Compiled {
         let source = read(self.source.as_ref(), evaluation, |value| {
             source_name(&text(value)?)
         });
-        // A sender that has no severity for an event writes an empty one. The event must not be lost
-        // for that.
+        // A blank severity without a default becomes `info`, so that the event doesn't become a dead letter.
         let default = self.severity.as_ref().and_then(Field::default);
         let severity_if_blank = default.is_none().then_some(Severity::Info);
         let detected_at = read(self.detected_at.as_ref(), evaluation, |value| {
@@ -180,6 +180,7 @@ impl Compiled {
         }
     }
 
+    /// Evaluates the Observation's `resource`, and cuts each part to its maximum length; `None` if all are absent.
     fn resource(&self, evaluation: &mut Evaluation<'_>) -> Option<Resource> {
         let mut part = |field: &Option<Field>, longest: usize| {
             let part = |value: &Value| Ok(Some(text(value)?).filter(|text| !is_blank(text)));
@@ -265,6 +266,7 @@ impl Compiled {
         })
     }
 
+    /// Converts the `details` to JSON within the size limit. A value that can't be converted is recorded as a failure.
     fn stored_details(
         &self,
         values: Vec<(String, Value)>,
@@ -327,8 +329,9 @@ impl Draft {
 
 // === readers ===
 //
-// `None` stands for a value that says nothing.
+// Each returns `Ok(None)` for a placeholder that means "no value", such as `N/A`.
 
+/// Checks a parsed constant: it must be valid, and no placeholder for an absent value (`Ok(None)`).
 fn require_value<T>(read: Result<Option<T>, String>) -> Result<(), String> {
     read?.map(drop).ok_or_else(|| "it says nothing".to_owned())
 }
@@ -356,6 +359,7 @@ fn category(value: &Value) -> Result<Option<Category>, String> {
         .ok_or_else(|| format!("{:?} is no category that is known", clip(&word, LABEL)))
 }
 
+/// Parses a severity; `Ok(None)` for a blank. `dialect` is the version of the word lists: 0 is the first release's.
 fn severity(value: &Value, dialect: u32) -> Result<Option<Severity>, String> {
     let word = text(value)?;
     if is_blank(&word) {
@@ -390,6 +394,8 @@ fn boolean(value: &Value) -> Result<Option<bool>, String> {
         .ok_or_else(|| format!("{:?} is neither true nor false", clip(&word, LABEL)))
 }
 
+/// Parses a time from a timestamp, a text or a Unix number; `Ok(None)` for a placeholder such as `never`. `dialect` is
+/// the version of the parsing rules: 0, the first release's, knows fewer text formats.
 fn time(value: &Value, dialect: u32) -> Result<Option<Timestamp>, String> {
     let parsed = match value {
         Value::Timestamp(at) => Some(*at),
@@ -404,8 +410,7 @@ fn time(value: &Value, dialect: u32) -> Result<Option<Timestamp>, String> {
     if parsed.is_some_and(times::is_unset) {
         return Ok(None);
     }
-    // Every reader of an Observation can convert these times to any zone. The CRD holds the same
-    // range.
+    // The CRD allows the years 1000 to 2999, which every client can convert to any time zone.
     let storable = |at: &Timestamp| (-30_610_224_000..=32_503_679_999).contains(&at.as_second());
     parsed.filter(storable).map(Some).ok_or_else(|| {
         format!(

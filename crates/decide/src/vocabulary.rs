@@ -332,12 +332,11 @@ pub fn severity(text: &str) -> Option<Severity> {
     original_severity(text).or_else(|| numbered_severity(text))
 }
 
-/// Returns the severity that a word in an event stands for, such as `critical`. It knows only the words of the
-/// first release. Later releases know more, but apply them only to events whose stored settings have a `dialect`
-/// (version of the word lists) above 0.
+/// Parses a severity as the first release did: a word such as `critical`, or a CVSS score. Events that were accepted
+/// under `dialect` 0 (the version of the word lists) are read by this alone.
 pub(crate) fn original_severity(word: &str) -> Option<Severity> {
     let canonical = canonical_word(word)?;
-    // Enumerations of protocol buffers are written whole: SEVERITY_HIGH, HIGH_SEVERITY.
+    // Protobuf enums include their type's name: SEVERITY_HIGH, HIGH_SEVERITY.
     let stem = canonical
         .trim_start_matches("severity")
         .trim_end_matches("severity");
@@ -352,7 +351,8 @@ pub(crate) fn original_severity(word: &str) -> Option<Severity> {
         .and_then(score)
 }
 
-/// Returns the severity that a text with a label or a number means, such as `High (P2)` or `Severity 3`.
+/// Parses a severity that comes with a label or a number. Its words are tried first, with and without the label (`High
+/// (P2)`). Otherwise a labelled level such as `Severity 3` is looked up as `p3`.
 fn numbered_severity(text: &str) -> Option<Severity> {
     const LABELS: [&str; 5] = ["severity", "priority", "urgency", "impact", "prio"];
     if text.len() > 64 {
@@ -376,7 +376,7 @@ fn numbered_severity(text: &str) -> Option<Severity> {
         .into_iter()
         .find_map(|word| look_up(LATER_SEVERITIES, &word).or_else(|| look_up(SEVERITIES, &word)));
     by_word.or_else(|| {
-        // The first number with the label before it: Priority 1, S2.
+        // The level is all text up to the first number, such as `priority1` or `s2`.
         let end = parts.iter().position(|part| has_number(part))?;
         let level = parts.get(..=end)?.concat();
         let number = level.trim_start_matches(|c: char| !c.is_ascii_digit());

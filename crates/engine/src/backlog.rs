@@ -19,6 +19,8 @@ impl Backlog for Shared {
         self.tenures().len()
     }
 
+    /// Returns when the Ingestor's oldest unfinished event was accepted, over all journals. `Some(None)`: no event is
+    /// unfinished. `None`: the answer is unknown.
     fn oldest<'a>(
         &'a self,
         ingestor: &'a IngestorUid,
@@ -27,8 +29,7 @@ impl Backlog for Shared {
         async move {
             let mut oldest: Option<Millis> = None;
             for log in self.logs.all_unless_missing(logs, self.clock.instant())? {
-                // A log whose bucket isn't claimed, or that can't be reached, may hold records of
-                // any age, so the answer is unknown.
+                // An unclaimed or unreachable journal may hold events of any age, so the answer is unknown.
                 let claimed = log.claimed(Bucket::of(ingestor))?;
                 let accepted_at = claimed.subscription.oldest(ingestor).await.ok()?;
                 oldest = oldest.into_iter().chain(accepted_at).min();
@@ -38,6 +39,8 @@ impl Backlog for Shared {
         .boxed()
     }
 
+    /// Returns whether the journal has stored an event's outcome: a fetch at its position no longer returns it. The
+    /// answer is true if the journal is gone for good, and false if the journal can't be asked now.
     fn is_committed(&self, ingestor: &IngestorUid, record: RecordId) -> BoxFuture<'_, bool> {
         let ingestor = ingestor.clone();
         async move {

@@ -39,11 +39,12 @@ fn gauge() -> prometheus::Result<IntGaugeVec> {
     IntGaugeVec::new(options, &["namespace", "ingestor", "reason"])
 }
 
+/// Builds a series for each closed endpoint that senders rely on, up to [`MAX_LABELLED`].
 fn closed_series(endpoints: Vec<Endpoint>) -> Vec<MetricFamily> {
     let Ok(gauge) = gauge() else {
         return Vec::new();
     };
-    // Without a gateway all are closed. That shows in the metrics of gateways.
+    // Endpoints that only lack a gateway are left out: the gateways' own metrics show that outage.
     let unserved = Reason::GatewayUnavailable.as_str();
     let to_labels = |endpoint: Endpoint| match endpoint.state {
         State::Closed { reason, .. } if reason != unserved => {

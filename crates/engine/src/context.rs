@@ -16,7 +16,8 @@ use journal::{
     outgoing::{Answer, NotSent, Sending},
 };
 
-/// Starts all controllers, and returns what they know of this core. Fails if their metrics are registered already.
+/// Starts the controllers of Destinations, remediations and sources, and returns their shared context. Fails if their
+/// metrics are registered already.
 pub(super) fn spawn(
     shared: &Arc<Shared>,
     client: Client,
@@ -65,6 +66,7 @@ impl Ownership for Shared {
         self.is_gate_open()
     }
 
+    /// Returns the reachable gateways in whose journals this core has claimed the bucket.
     fn gateways(&self, bucket: Bucket) -> Vec<Arc<dyn Gateway>> {
         let logs = self.logs.all().into_iter();
         let serving = logs.filter(|log| log.claimed(bucket).is_some() && !log.is_unreachable());

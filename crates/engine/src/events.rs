@@ -44,7 +44,7 @@ impl Events {
             action: action.to_owned(),
             secondary: None,
         };
-        // The recorder is new each time: one that remembers would look for an Event that is long gone.
+        // A reused recorder would try to update its earlier Event, which may have expired.
         let recorder = Recorder::new(self.client.clone(), self.reporter.clone());
         let object = ingestor.object_ref(&());
         let published = recorder.publish(&event, &object);

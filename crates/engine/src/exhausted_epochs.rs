@@ -34,8 +34,8 @@ pub(super) struct ExhaustedEpochs {
 }
 
 impl ExhaustedEpochs {
-    /// Creates an Event for the first of the `exhausted` Ingestors that had none lately. Others wait for the next call,
-    /// so that they don't delay status writes.
+    /// Warns about one Ingestor whose status can't be written any more, in the log and with a Kubernetes Event. Skips
+    /// Ingestors that were reported lately. One warning per call keeps status writes from being delayed.
     pub(super) async fn report_one(
         &mut self,
         events: &Events,
@@ -59,7 +59,8 @@ impl ExhaustedEpochs {
     }
 }
 
-/// Returns whether the status names an owner that fences the core `holder` at `epoch`, and that no epoch can exceed.
+/// Returns whether this core (`holder`, `epoch`) is locked out of the Ingestor's status for good: the stored owner
+/// supersedes it, with an epoch too high for any core to exceed.
 pub(super) fn is_exhausted(ingestor: &Ingestor, holder: &str, epoch: Epoch) -> bool {
     let status = ingestor.status.as_ref();
     let owner = status.and_then(|status| status.owner.as_ref());

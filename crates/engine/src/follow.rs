@@ -30,7 +30,8 @@ const GATHER_CLAIMS: Duration = Duration::from_millis(1);
 
 type Claiming = BoxFuture<'static, (Vec<Claim>, Result<Vec<Fenced>, SubscriptionError>)>;
 
-/// Has the events in one gateway's journal processed, until the gateway has left the cluster or this core stops.
+/// Keeps a subscription to one gateway's journal open and processes its events, until the journal is detached. Waits
+/// while this core has no identity as an owner (`holder`), and subscribes again after each failure.
 pub(super) async fn run(shared: Arc<Shared>, log: Arc<Log>, tasks: Tasks) {
     let detached = log.detached.clone();
     let mut has_warned = false;
@@ -150,6 +151,7 @@ impl<'a> Subscriber<'a> {
         error_at_end
     }
 
+    /// Schedules a claim of buckets after a short delay, so that buckets gained together go into one request.
     fn schedule_claim(&mut self) {
         self.has_unclaimed = true;
         let until = self.shared.clock.instant() + GATHER_CLAIMS;
@@ -179,6 +181,7 @@ impl<'a> Subscriber<'a> {
         self.claiming = Some(claim.boxed());
     }
 
+    /// Records the journal's answer to `claims`, and starts the queues of the Ingestors that waited for it.
     fn on_claims_answered(
         &mut self,
         claims: &[Claim],
@@ -201,6 +204,7 @@ impl<'a> Subscriber<'a> {
         Ok(())
     }
 
+    /// Handles a subscription error and schedules a retry if needed. Returns false if the journal is closing.
     fn can_continue_after(&mut self, error: &SubscriptionError) -> bool {
         if matches!(error, SubscriptionError::Closing) {
             return false;
@@ -218,9 +222,10 @@ impl<'a> Subscriber<'a> {
         }
     }
 
+    /// Wakes the Ingestor's queue for this journal, or spawns it. Requires that its bucket is claimed here.
     fn start_queue(&mut self, uid: IngestorUid) {
         let Some(claimed) = self.log.claimed(Bucket::of(&uid)) else {
-            // If no claim is under way, the bucket has just been let go of, and its next owner gets the events.
+            // Without a claim in flight, the bucket was just released, and its next owner gets the events.
             if self.claiming.is_some() {
                 self.awaiting_claim.insert(uid);
             }

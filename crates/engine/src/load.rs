@@ -15,7 +15,7 @@ use super::{metrics::set_gauge, shared::Shared};
 
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 
-/// Measures the events a second in the buckets that this core owns, until the engine stops.
+/// Measures the event rate of each owned bucket once a second, and reports the loads for balancing between cores.
 pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let mut load = Load::default();
     let mut last_counts: BTreeMap<Bucket, u64> = BTreeMap::new();

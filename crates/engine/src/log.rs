@@ -96,7 +96,7 @@ impl Log {
     /// Wraps the connection to a gateway's journal, in which no bucket is claimed yet. `stop` ends all work on it.
     pub(super) fn new(source: Arc<dyn Source>, stop: &CancellationToken) -> Self {
         let id = source.log();
-        // One connection serves three interfaces.
+        // `Parts` adapts the one connection to the three traits below.
         let parts = Arc::new(Parts(source));
         Self {
             id,
@@ -132,7 +132,7 @@ impl Log {
         self.reachability.lock().has_answered
     }
 
-    /// Awaits a call to the journal, and counts it as unanswered meanwhile. Not for calls that wait long by design.
+    /// Awaits a call to the journal and counts it as pending, so that a hanging journal is noticed. Not for long polls.
     pub(super) async fn track<T>(&self, clock: &dyn Clock, call: impl Future<Output = T>) -> T {
         self.reachability.lock().call_began(clock.instant());
         let _pending = PendingCall(self);
@@ -157,7 +157,7 @@ impl Log {
         reachability.unreachable_since.get_or_insert(now);
     }
 
-    /// Delays the next claim of buckets for a moment, since the journal has refused one without a reason.
+    /// Asks for a delay before the next claim, since the journal has refused one without naming a newer owner.
     pub(super) fn delay_next_claim(&self) {
         self.delays_claim.store(true, Ordering::Relaxed);
     }
@@ -179,7 +179,7 @@ impl Log {
 
     /// Stops processing any events from this journal, since this core's connection to it has ended.
     pub(super) fn stop_all_buckets(&self) {
-        // Claimed buckets hold a reference to the log, which would else keep itself alive.
+        // The map is emptied to break a reference cycle: each claimed bucket holds an `Arc` of this journal.
         for (_, claimed) in self.claimed_buckets.write().drain() {
             claimed.stop.cancel();
         }
@@ -224,10 +224,9 @@ impl Drop for PendingCall<'_> {
 }
 
 impl QueuePermit {
-    /// Counts a queue that is to start. Returns `None` if it must not, since this core gives the bucket up or lost it.
+    /// Counts a starting queue as running in its bucket. Returns `None` if the bucket is draining or stopped.
     pub(super) fn begin(shared: &Arc<Shared>, claimed: Arc<ClaimedBucket>) -> Option<Self> {
-        // The queue is counted before the bucket is checked. So the task that drains the bucket sees this
-        // queue, or this queue sees that the bucket drains.
+        // Count first, then check: either the draining task sees this queue, or this queue sees the drain.
         claimed.running_queues.fetch_add(1, Ordering::SeqCst);
         let permit = Self {
             shared: Arc::clone(shared),
@@ -273,8 +272,8 @@ impl Logs {
         }
     }
 
-    /// Returns the attached journals. `None`: one of `needed` is missing and may come back, as when its gateway
-    /// restarts. That ends [`GONE_AFTER`] after it was detached, or after this core's start if it never was attached.
+    /// Returns all attached journals, or `None` if a `needed` one isn't attached but may still come back. A journal may
+    /// come back for [`GONE_AFTER`], counted from its detachment, or else from this core's start.
     pub(super) fn all_unless_missing(
         &self,
         needed: &[LogId],

@@ -142,7 +142,7 @@ impl Metrics {
         Ok(metrics)
     }
 
-    /// Counts the items of a finished event by their results.
+    /// Adds a finished event's items to the counters, by outcome. An event has several items if it was split.
     pub fn ended(&self, items: Items) {
         for (end, count) in [
             ("observed", items.observed),
@@ -182,7 +182,7 @@ impl Metrics {
         set_gauge(&self.observations_limit, observations.limit);
     }
 
-    /// Sets the age of the oldest event that waits for nothing but this core.
+    /// Sets the age of the oldest event that this core could process now: its Ingestor isn't paused, limited or held.
     pub fn late(&self, by: Duration) {
         self.late.set(by.as_secs_f64());
     }

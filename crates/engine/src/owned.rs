@@ -116,7 +116,8 @@ impl Owned {
                 state.raise_epoch(epoch);
                 return actions;
             }
-            // The bucket is claimed anew, so that the log names its Ingestors anew and ended queues begin again.
+            // The bucket was being released. A fresh claim makes the journals announce its Ingestors again, which
+            // restarts the queues that have ended.
             actions = self.drop_bucket(bucket);
         }
         self.withdraw_released(bucket);
@@ -154,6 +155,7 @@ impl Owned {
         dropped.map_or_else(Vec::new, |state| state.stop_actions(bucket).collect())
     }
 
+    /// Removes the bucket's `Released` notice from the outbox, if it wasn't sent yet.
     fn withdraw_released(&mut self, withdrawn: Bucket) {
         self.outbox.retain(
             |notice| !matches!(notice, Notice::Released { bucket, .. } if *bucket == withdrawn),
@@ -187,8 +189,8 @@ impl Owned {
         actions
     }
 
-    /// Returns the claims that are still to be sent to a journal. The caller sends them in one call, and passes the
-    /// answer to [`Owned::on_claims_answered`] before it calls this again.
+    /// Returns the claims that a journal lacks (new buckets and raised epochs), and marks them as pending. The caller
+    /// sends them in one call, and passes the answer to [`Owned::on_claims_answered`] before it calls this again.
     pub(super) fn take_pending_claims(&mut self, log: LogId, session: u64) -> Vec<Claim> {
         if self.sessions.get(&log) != Some(&session) {
             return Vec::new();
@@ -200,7 +202,9 @@ impl Owned {
             let previous = match state.claims.get(&log) {
                 None => None,
                 Some(ClaimState::Accepted(accepted)) if *accepted < epoch => Some(*accepted),
-                Some(_) => continue,
+                Some(
+                    ClaimState::Accepted(_) | ClaimState::Pending { .. } | ClaimState::Refused,
+                ) => continue,
             };
             state.set_claim(log, Some(ClaimState::Pending { epoch, previous }));
             claims.push(Claim {
@@ -211,8 +215,8 @@ impl Owned {
         claims
     }
 
-    /// Processes a journal's answer to `claims`, of which it has `refused` some. `None`: the call failed, but the
-    /// journal may have carried it out.
+    /// Applies a journal's answer to `claims`, and returns the actions that follow. `refused` lists the refused claims.
+    /// It is `None` if the call failed; the journal may have granted the claims even then.
     pub(super) fn on_claims_answered(
         &mut self,
         log: LogId,
@@ -243,11 +247,11 @@ impl Owned {
         actions
     }
 
-    /// Returns `None` if this core doesn't await the journal's answer to `claim`. Otherwise returns the epoch
-    /// of its earlier claim to the bucket, valid until the answer; `Some(None)`: there was none.
+    /// Looks up a claim that awaits the journal's answer. Returns `None` if `claim` isn't pending, `Some(None)` if it
+    /// is the bucket's first claim there, and `Some(Some(epoch))` if it raises an accepted `epoch`.
     #[expect(
         clippy::option_option,
-        reason = "not asked; asked for the first time; to rise"
+        reason = "not pending; a first claim; a claim that raises the epoch"
     )]
     fn pending_claim(&self, log: LogId, claim: &Claim) -> Option<Option<Epoch>> {
         match self.buckets.get(&claim.bucket)?.claims.get(&log)? {
@@ -258,7 +262,8 @@ impl Owned {
         }
     }
 
-    /// Records a claim that the journal has `granted`, or else whose call failed. Returns the step that follows.
+    /// Settles a pending claim that was `granted`, or whose call failed; a failure leaves the previous epoch in force.
+    /// Returns `Begin` for a granted first claim, and `Stop` if no claim remains or the bucket isn't wanted any more.
     fn on_claim_not_refused(&mut self, log: LogId, claim: &Claim, granted: bool) -> Option<Action> {
         let bucket = claim.bucket;
         let Some(previous) = self.pending_claim(log, claim) else {
@@ -276,7 +281,8 @@ impl Owned {
         previous.is_none().then_some(Action::Begin(log, bucket))
     }
 
-    /// Processes a journal's refusal of a claim or a commit. `fenced` names the owner that it has accepted instead.
+    /// Handles a journal's refusal of a claim or commit, and stops the bucket's work in that journal. `fenced` names
+    /// the owner that the journal knows. Unless that one is newer, a bucket that is still wanted is claimed again.
     pub(super) fn on_fenced(&mut self, log: LogId, fenced: &Fenced) -> ClaimRejection {
         let bucket = fenced.bucket;
         let is_superseded = self.note_stored_owner(bucket, fenced.epoch, &fenced.holder);
@@ -287,13 +293,12 @@ impl Owned {
         let was_active = claim.is_some_and(ClaimState::is_active);
         let next_claim = match claim {
             _ if is_superseded && state.releasing.is_none() => Some(ClaimState::Refused),
-            // The refusal is older than the first claim of the bucket, which is still under way and
-            // is waited for. A claim that raises the epoch is not: the work under the epoch before
-            // is stopped below, and that release reaches the log after the claim and undoes it, so
-            // the claim is made again.
+            // A pending first claim stays, since the refusal predates it. A pending claim that raises the epoch is
+            // forgotten and sent again: the `Stop` below reaches the journal after that claim, and undoes it.
             Some(ClaimState::Pending { previous: None, .. }) if state.releasing.is_none() => claim,
-            // The log doesn't serve the bucket, whatever the reason; it is claimed again.
-            Some(_) | None => None,
+            // The journal doesn't serve the bucket. Without a stored claim, the bucket is claimed again.
+            Some(ClaimState::Accepted(_) | ClaimState::Refused | ClaimState::Pending { .. })
+            | None => None,
         };
         state.set_claim(log, next_claim);
         let mut actions = Vec::new();
@@ -310,7 +315,8 @@ impl Owned {
         }
     }
 
-    /// Returns whether the owner that a journal or a status names supersedes this core. If so, reports it once.
+    /// Returns whether the owner stored in a journal or a status supersedes this core. If so, queues a `Fenced` notice
+    /// for the coordination, once for each such owner.
     pub(super) fn note_stored_owner(
         &mut self,
         bucket: Bucket,
@@ -342,7 +348,7 @@ impl Owned {
 
     // === releasing ===
 
-    /// Records that this core has stopped processing the bucket's events from this journal.
+    /// Ends a releasing bucket's claim in one journal, whose queues have ended. The last journal completes the release.
     pub(super) fn on_queues_ended(&mut self, log: LogId, bucket: Bucket) -> Vec<Action> {
         let Some(state) = self.buckets.get_mut(&bucket) else {
             return Vec::new();
@@ -384,7 +390,7 @@ impl Owned {
         (actions, given_up)
     }
 
-    /// Reports that this core has released the bucket, if it processes none of the bucket's events any more.
+    /// Completes a bucket's release once no journal has an active claim: drops the bucket and queues `Released`.
     fn finish_release_if_idle(&mut self, bucket: Bucket) -> Vec<Action> {
         let Some(state) = self.buckets.get(&bucket) else {
             return Vec::new();
@@ -406,7 +412,7 @@ impl Owned {
         self.buckets.get(&bucket).and_then(BucketState::write_epoch)
     }
 
-    /// Returns the tenure of each bucket for which writes may begin. The map is reused until a bucket may have changed.
+    /// Returns the current period of ownership (tenure) of each bucket for which writes may begin. The map is cached.
     pub(super) fn tenures(&mut self) -> Arc<BTreeMap<Bucket, Tenure>> {
         self.buckets.tenures()
     }

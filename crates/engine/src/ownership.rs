@@ -37,7 +37,7 @@ impl Shared {
         });
     }
 
-    /// Calls `change` under the lock, and has the notices sent that it leaves.
+    /// Calls `change` under the lock of the owned buckets, and wakes the task that sends notices if any are queued.
     pub(super) fn with_owned<T>(&self, change: impl FnOnce(&mut Owned) -> T) -> T {
         let mut owned = self.owned.lock();
         let result = change(&mut owned);
@@ -47,6 +47,7 @@ impl Shared {
         result
     }
 
+    /// Begins, drains or stops the work on buckets as `actions` say, and releases stopped buckets in their journals.
     fn execute(&self, owned: &mut Owned, actions: Vec<Action>) {
         let mut actions = VecDeque::from(actions);
         let mut released: BTreeMap<LogId, Vec<Bucket>> = BTreeMap::new();
@@ -54,7 +55,7 @@ impl Shared {
             let (Action::Begin(id, bucket) | Action::Drain(id, bucket) | Action::Stop(id, bucket)) =
                 action;
             let Some(log) = self.logs.get(id) else {
-                // The log is detached, and its queues have ended with it.
+                // The journal is detached, and its queues have ended with it.
                 actions.extend(owned.on_queues_ended(id, bucket));
                 continue;
             };
@@ -97,6 +98,7 @@ impl Shared {
 
     // === commands ===
 
+    /// Sets this core's identity as an owner. Drops all buckets, and closes all subscriptions to have them reopened.
     pub(super) fn set_holder(&self, holder: Option<Holder>) {
         self.update_owned(|owned| owned.set_holder(holder));
         for log in self.logs.all() {
@@ -150,7 +152,7 @@ impl Shared {
     /// Stops using a journal whose gateway has left, and ends the work on all buckets in it.
     pub(super) fn detach(&self, log: &Log) {
         let session = {
-            // The lock is held, so that no subscription of the log is opened from here on.
+            // `open_session` takes the same lock, so it can't open a session after this point.
             let _owned = self.owned.lock();
             log.detached.cancel();
             log.session()
@@ -167,6 +169,7 @@ impl Shared {
         log.stop_all_buckets();
     }
 
+    /// Logs the claims that a journal has refused, and applies its answer. `refused` is `None` if the call failed.
     pub(super) fn on_claims_answered(
         &self,
         log: &Log,
@@ -177,7 +180,7 @@ impl Shared {
         for fenced in answer.into_iter().flatten() {
             self.metrics.fenced.inc();
             info!(log = %log.id, %fenced, "a log refuses to hand a bucket over");
-            // The log names an owner that is below this claim. It is asked again, but not at once.
+            // The journal refused although its owner has a lower epoch. The claim is repeated after a delay.
             let asked = claims.iter().find(|claim| claim.bucket == fenced.bucket);
             if asked.is_some_and(|claim| claim.epoch > Some(fenced.epoch)) {
                 log.delay_next_claim();
@@ -284,7 +287,7 @@ impl Shared {
         self.owned.lock().epoch(bucket)
     }
 
-    /// Returns the buckets for which this core may write.
+    /// Returns the buckets for which this core may write, each with its current period of ownership (tenure).
     pub(super) fn tenures(&self) -> Arc<BTreeMap<Bucket, Tenure>> {
         self.owned.lock().tenures()
     }

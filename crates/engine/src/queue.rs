@@ -89,7 +89,7 @@ pub struct Window {
     ready: BTreeSet<WriteOrder>,
     /// Names of the Observations that must not be written yet, each with the time from which on they may.
     delayed: BTreeSet<(Instant, Arc<str>)>,
-    /// Outcomes of finished events that the method `ended` hasn't returned yet.
+    /// Outcomes of finished events that haven't been taken for a commit yet.
     ended: Vec<Ended>,
     skipped: Skipped,
     items: usize,
@@ -122,8 +122,8 @@ enum LaneState {
 }
 
 impl Window {
-    /// Adds an event and its `verdicts`, which take about `bytes` in memory. Ignores one that was added before, or that
-    /// would overtake skipped events for the same Observation.
+    /// Adds an event, and queues a write for each item that its `verdicts` keep. `bytes` is their size in memory.
+    /// Ignores an event that was added before, or that would overtake skipped events for the same Observation.
     pub fn admit(
         &mut self,
         record: &Record,
@@ -167,7 +167,7 @@ impl Window {
         }
     }
 
-    /// Adds an event whose copy in another gateway is finished already. Its `items` count as duplicates.
+    /// Finishes an event without a write, since another gateway's copy is finished. Its `items` count as duplicates.
     pub fn admit_twin(&mut self, record: &Record, items: usize) {
         let position = record.id.position;
         if self.records.contains_key(&position) {
@@ -192,6 +192,7 @@ impl Window {
         self.records.get(&position)?.delivery.as_ref()
     }
 
+    /// Appends an item to its lane: the queue of writes to one Observation. A lane that was idle becomes ready.
     fn enqueue(&mut self, work: Work) {
         let name: Arc<str> = Arc::from(work.item.name.as_str());
         let lane = self.lanes.entry(Arc::clone(&name)).or_default();
@@ -202,10 +203,11 @@ impl Window {
         lane.waiting.push_back(work);
     }
 
-    /// Takes up to `max` waiting items of one Observation: the one with the lowest `rank` that has waited longest.
+    /// Takes the next batch to write: up to `max` items from one lane (the queue of one Observation). Chooses the ready
+    /// lane whose name has the lowest `rank`, and among equals the one with the oldest event.
     pub fn take(&mut self, now: Instant, max: usize, rank: impl Fn(&str) -> u32) -> Option<Batch> {
         self.wake_due(now);
-        // With everything at rank 0, the usual case, the first is the one.
+        // `ready` is sorted oldest first, so the first lane of rank 0 wins. That is the usual case.
         let mut best: Option<(u32, &WriteOrder)> = None;
         for order @ (_, _, name) in &self.ready {
             let rank = rank(name);
@@ -243,8 +245,8 @@ impl Window {
         }
     }
 
-    /// Records the results of a write, in the order of the items. Those without a result are tried again first. The
-    /// Observation isn't written again before `until`.
+    /// Records the outcomes (`ends`) of a batch's first items, and returns its other items to the front of their lane
+    /// (the queue of one Observation). The lane's next write waits until `until`, if that is set.
     pub fn finished(&mut self, batch: Batch, ends: Vec<ItemEnd>, until: Option<Instant>) {
         self.in_flight = self.in_flight.saturating_sub(1);
         let Batch { name, mut items } = batch;
@@ -252,6 +254,7 @@ impl Window {
         let unfinished = items.split_off(ends.len().min(items.len()));
         for (work, end) in items.into_iter().zip(ends) {
             let position = work.id.record.position;
+            // Later events wait until this dead letter is committed, or the aggregate would seem to count it.
             if work.is_aggregate() && matches!(end, ItemEnd::Dead(_)) {
                 blocked_by = Some(position);
             }
@@ -290,7 +293,7 @@ impl Window {
         }
     }
 
-    /// Ends the wait of Observations that only gather more items, if `is_enough` accepts the number that they have.
+    /// Ends the delay of Observations that only wait to batch more items, if `is_enough` accepts their item count.
     pub fn wake_gathered(&mut self, is_enough: impl Fn(usize) -> bool) {
         let ready = |name: &str| {
             let lane = self.lanes.get(name);
@@ -298,9 +301,9 @@ impl Window {
         };
         let delayed = self.delayed.iter();
         let awake: Vec<_> = delayed.filter(|(_, name)| ready(name)).cloned().collect();
-        for order in awake {
-            self.delayed.remove(&order);
-            self.set_ready(&order.1);
+        for (until, name) in awake {
+            self.delayed.remove(&(until, Arc::clone(&name)));
+            self.set_ready(&name);
         }
     }
 
@@ -311,6 +314,8 @@ impl Window {
         }
     }
 
+    /// Makes the lane (queue of writes) of the Observation `name` ready, or removes it if it is empty. The lane is
+    /// blocked instead if its next item comes after an event whose dead letter isn't committed yet.
     fn set_ready(&mut self, name: &Arc<str>) {
         let Some(lane) = self.lanes.get_mut(name) else {
             return;
@@ -318,7 +323,7 @@ impl Window {
         let first = lane.waiting.front().map(|work| work.id);
         lane.state = match (first, lane.blocked_by) {
             (Some(first), Some(blocker)) if first.record.position > blocker => LaneState::Blocked,
-            // An empty lane stays while later records have to wait for it.
+            // An empty lane is kept, so that it blocks events that arrive later.
             (None, Some(_)) => LaneState::Blocked,
             (Some(_) | None, _) => LaneState::Ready,
         };
@@ -332,6 +337,7 @@ impl Window {
         }
     }
 
+    /// Counts one item's outcome for its event, and finishes the event if that was its last write.
     fn finish_item(&mut self, position: Position, name: &Arc<str>, end: ItemEnd) {
         let Some(pending) = self.records.get_mut(&position) else {
             return;
@@ -367,7 +373,7 @@ impl Window {
         let mut dead_lettered = BTreeSet::new();
         for end in ends {
             self.remove_record(end.position);
-            // Only a dead-lettered record can have a lane behind it.
+            // Only an event with a dead letter can block a lane (the queue of one Observation).
             if !end.letters.is_empty() {
                 dead_lettered.insert(end.position);
             }
@@ -440,7 +446,7 @@ impl Window {
         self.items
     }
 
-    /// Returns how many different Observations the events become.
+    /// Returns for how many different Observations events are queued or being written.
     #[must_use]
     pub fn names(&self) -> usize {
         self.lanes.len()

@@ -161,7 +161,7 @@ async fn any_changed(receivers: &mut [watch::Receiver<u64>]) {
 }
 
 impl Reporter {
-    /// Checks the changed Ingestors, and writes the statuses that are due: the most urgent first, a second's worth.
+    /// Checks the changed Ingestors, and writes the due statuses, most urgent first and at most `writes_per_second`.
     async fn write_due_statuses(&mut self) {
         if !self.shared.ingestors.is_complete() {
             return;
@@ -190,14 +190,14 @@ impl Reporter {
         while attempts < budget
             && let Some(uid) = self.queue.pop_due()
         {
-            // Looked at again, since writing the others took time.
+            // The decision is made again, since the earlier writes took time.
             let decision = self.decide_write(&uid, self.shared.clock.instant());
             self.queue.mark_stale(uid);
             let WriteDecision::Write(pending) = decision else {
                 continue;
             };
             let is_refusals = pending.change == StatusChange::Refusals;
-            // They come by urgency, so all that are left are about refused requests, too.
+            // Changes of only `refusedRequests` have a smaller budget. They sort last, so nothing else is left.
             if is_refusals && refusals > budget / REFUSALS_DIVISOR {
                 break;
             }
@@ -262,6 +262,8 @@ impl Reporter {
         set_gauge(&metrics.in_flight, limiter.in_use());
     }
 
+    /// Decides whether an Ingestor's status is written now, checked again later, or left alone. A write waits for the
+    /// backoff of the last attempt, and a change of only counters or refused requests also for `next_counters_at`.
     fn decide_write(&self, uid: &IngestorUid, now: Instant) -> WriteDecision {
         let bucket = Bucket::of(uid);
         let (Some(ingestor), Some(holder), Some(epoch)) = (
@@ -368,7 +370,8 @@ impl Reporter {
         (status, valid_for.map(|duration| now + duration))
     }
 
-    /// Writes a status, if this core still owns the bucket and may write now. Returns whether a call was made.
+    /// Writes a status, and the Observation and Event that announce its changes, if this core still owns the bucket and
+    /// may write. Returns whether it called the API server.
     async fn write(&mut self, pending: PendingWrite) -> bool {
         let bucket = Bucket::of(&pending.uid);
         let owned_epoch = self.shared.epoch(bucket).map(|epoch| epoch.0);
@@ -411,7 +414,8 @@ impl Reporter {
         has_newer_owner
     }
 
-    /// Records the result of writing an Ingestor's status. `has_newer_owner`: another core owns the Ingestor by now.
+    /// Records the result of a status write, and sets when the next may be tried. `has_newer_owner` is true if another
+    /// core owns the Ingestor by now.
     fn record_write(
         &mut self,
         uid: IngestorUid,
@@ -427,16 +431,16 @@ impl Reporter {
                 self.shared.metrics.status_writes.inc();
                 history.failures = 0;
                 history.next_counters_at = Some(now + COUNTERS_EVERY);
-                // The watch shows it within moments; writing again before would only conflict.
+                // A write before the watch delivers the new version would only conflict.
                 history.next_attempt_at = Some(now + CHECK_EVERY);
             }
-            // Changed or gone meanwhile, or another's: the watch brings what is true.
+            // The Ingestor has changed, is gone or has a new owner. The watch will show that: no backoff.
             Err(failure) if has_newer_owner || matches!(failure.cause.code(), Some(404 | 409)) => {
                 history.next_attempt_at = Some(now + CHECK_EVERY);
             }
             Err(failure) => {
                 let limit = max_backoff(&failure);
-                // As with the holds of writes, a refusal after an outage counts as the first failure.
+                // Another kind of failure, such as a refusal after an outage, restarts the backoff.
                 if history.max_backoff != limit {
                     history.failures = 0;
                 }

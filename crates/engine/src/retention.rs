@@ -73,7 +73,7 @@ const PAUSE_FACTOR: u32 = 19;
 /// Longest pause between two sweeps for expired Observations, as a multiple of the usual pause.
 const MAX_PAUSE_FACTOR: u32 = 10;
 
-/// Returns the pause after a sweep that took `took`, where `every` is the usual pause.
+/// Returns the pause after a sweep: [`PAUSE_FACTOR`] times its duration, within bounds set by the usual `interval`.
 fn pause_after(every: Duration, took: Duration) -> Duration {
     let max_pause = every.saturating_mul(MAX_PAUSE_FACTOR);
     took.saturating_mul(PAUSE_FACTOR).clamp(every, max_pause)
@@ -86,7 +86,8 @@ struct SweepTurn {
 }
 
 impl SweepTurn {
-    /// Returns whether this core sweeps now. All cores together do that as often as a single one would.
+    /// Returns whether this core sweeps at this check. Each check earns a credit for each owned bucket, and a sweep
+    /// costs [`BUCKETS`] credits. So all cores together sweep as often as a single one would.
     fn is_due_now(&mut self, owned_buckets: usize) -> bool {
         self.credit += owned_buckets;
         let is_due_now = self.credit >= usize::from(BUCKETS);
@@ -147,6 +148,13 @@ impl Swept {
     }
 }
 
+enum Removal {
+    Removed,
+    /// The Observation is gone already, another one has its name now, or another core owns it.
+    Gone,
+    Failed(Failure),
+}
+
 impl Sweeper {
     /// Creates a sweeper that deletes through `writer`, each time with a permit of `limiter`.
     #[must_use]
@@ -183,15 +191,15 @@ impl Sweeper {
                     continue;
                 }
                 match self.remove(&object).await {
-                    Ok(true) => {
+                    Removal::Removed => {
                         self.metrics.expired.inc();
                         swept.removed += 1;
                     }
-                    Ok(false) => {}
-                    Err(failure) if affects_all_deletions(&failure) => {
+                    Removal::Gone => {}
+                    Removal::Failed(failure) if affects_all_deletions(&failure) => {
                         return Err(failure);
                     }
-                    Err(failure) => {
+                    Removal::Failed(failure) => {
                         swept.failed += 1;
                         swept.first.get_or_insert(failure);
                     }
@@ -203,6 +211,8 @@ impl Sweeper {
         }
     }
 
+    /// Returns whether this core may delete an Observation now: its TTL has expired, the core owns its bucket, and no
+    /// unfinished event could create it again. Returns false if a journal can't be asked.
     async fn is_due(&self, object: &Aging, now: Millis) -> bool {
         match due(object, now) {
             Due::No => false,
@@ -227,25 +237,25 @@ impl Sweeper {
         }
     }
 
-    /// Deletes an Observation. Returns false if it is gone or replaced already, or another core's by now.
-    async fn remove(&self, object: &Aging) -> Result<bool, Failure> {
+    /// Deletes an Observation once the limiter permits the call, unless another core owns its bucket by then.
+    async fn remove(&self, object: &Aging) -> Removal {
         let meta = &object.metadata;
         let (Some(namespace), Some(name), Some(uid)) = (&meta.namespace, &meta.name, &meta.uid)
         else {
-            return Ok(false);
+            return Removal::Gone;
         };
         let permit = Arc::clone(&self.limiter).acquire().await;
         // The bucket may have got another owner while this waited.
         if !self.backlog.is_ours(&bucket_uid(object)) {
-            return Ok(false);
+            return Removal::Gone;
         }
         let delete = self.writer.observations().delete(namespace, name, uid);
         let outcome = self.writer.call(Verb::Delete, delete).await;
         drop(permit);
         match outcome {
-            Ok(()) => Ok(true),
-            Err(failure) if matches!(failure.cause.code(), Some(404 | 409)) => Ok(false),
-            Err(failure) => Err(failure),
+            Ok(()) => Removal::Removed,
+            Err(failure) if matches!(failure.cause.code(), Some(404 | 409)) => Removal::Gone,
+            Err(failure) => Removal::Failed(failure),
         }
     }
 }
@@ -253,7 +263,7 @@ impl Sweeper {
 /// Returns the earlier time of two clocks, the API server's and this process's, to compare with an Observation's
 /// TTL. One of several API servers may be ahead of the others, and an Observation must not be removed too early.
 fn earlier_clock(local: Millis, server: Option<Millis>) -> Millis {
-    // Both dates were rounded down to the second: an object may be younger by almost one.
+    // The server's date and the creation time are whole seconds, so an age may seem up to a second too high.
     let server = server.map(|date| Millis(date.0.saturating_sub(1_000)));
     server.map_or(local, |server| server.min(local))
 }
@@ -266,8 +276,8 @@ fn bucket_uid(object: &Aging) -> IngestorUid {
     IngestorUid(uid.map(String::as_str).unwrap_or_default().into())
 }
 
-/// Returns whether deleting any other Observation would fail as well. A webhook, a policy or a namespace may concern
-/// one object alone.
+/// Returns whether every other deletion would fail too: the API server is unreachable, rejects the credentials, or
+/// throttles. Other failures, such as a webhook's refusal, may concern one object alone.
 fn affects_all_deletions(failure: &Failure) -> bool {
     match &failure.cause {
         Cause::Unreachable(_) => true,

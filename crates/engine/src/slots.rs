@@ -41,8 +41,8 @@ impl Slots {
         true
     }
 
-    /// Registers a queue. Returns `permit` and the queue's wake-up if the caller must start its task. `None`: an
-    /// earlier task is still ending, which then gets `permit` and goes on.
+    /// Registers a queue for the Ingestor in `permit`'s journal. Returns the permit and a wake-up signal if the caller
+    /// must spawn the task. Returns `None` if an earlier task is still ending: that task runs again with `permit`.
     pub(super) fn register(
         &self,
         uid: &IngestorUid,
@@ -78,7 +78,8 @@ impl Slots {
         find(&mut self.running.lock(), uid, log).is_some_and(|slot| slot.has_new_events)
     }
 
-    /// Frees the slot of the queue that has this `wake_up`, or returns the permit with which it has to run again.
+    /// Unregisters an ended queue, or returns the permit with which it must run again because its bucket was reclaimed.
+    /// `wake_up` identifies the queue, so that a newer one in the same slot is left alone.
     pub(super) fn finish_or_restart(
         &self,
         uid: &IngestorUid,
@@ -99,7 +100,8 @@ impl Slots {
         None
     }
 
-    /// Removes a queue that has nothing left. Returns false if new events were announced, so that it has to go on.
+    /// Returns whether a queue that has run out of events may end, and if so unregisters it. It may not if new events
+    /// were announced. If a permit for another run waits, the queue may end but stays registered.
     pub(super) fn leave_if_idle(&self, uid: &IngestorUid, log: LogId) -> bool {
         let mut running = self.running.lock();
         match find(&mut running, uid, log) {

@@ -70,6 +70,7 @@ impl Specs {
         Ok(Some(decider))
     }
 
+    /// Returns a cached spec and marks it as recently used.
     fn cached(&self, digest: SpecDigest) -> Option<Decider> {
         let mut cache = self.cache.lock();
         cache.tick += 1;
@@ -79,6 +80,7 @@ impl Specs {
         Some(decider.clone())
     }
 
+    /// Caches a spec. A full cache first evicts the least recently used one.
     fn insert(&self, digest: SpecDigest, decider: Decider) {
         let mut cache = self.cache.lock();
         if cache.by_digest.len() >= CAPACITY {

@@ -37,7 +37,8 @@ impl Standby {
     }
 }
 
-/// Compiles the settings of Ingestors in buckets that this core would take over next, until the engine stops.
+/// Precompiles the specs of the Ingestors in standby buckets, which this core would take over next. New standby buckets
+/// are compiled at once, and changed Ingestors after [`CHECK_EVERY`].
 pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let mut changes = shared.ingestors.changes();
     let (mut warmed, mut cursor) = (BTreeSet::new(), Cursor::default());

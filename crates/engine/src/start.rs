@@ -219,6 +219,7 @@ const EPOCH_TIMEOUT: Duration = Duration::from_millis(400);
 /// How often to check whether a release has waited long enough for an unreachable journal: a tenth of that wait.
 const RELEASE_CHECK_EVERY: Duration = Duration::from_millis(100);
 
+/// Polls while buckets are being released, so that a release stops waiting for an unreachable journal in time.
 async fn expedite_releases(shared: Arc<Shared>) -> ! {
     loop {
         shared.release_started.notified().await;
@@ -306,7 +307,7 @@ impl Handle {
         self.tasks.spawn("engine: connections", async move {
             let connecting = observations.connect(WARM_CONNECTIONS);
             drop(timeout(CONNECT_TIMEOUT, connecting).await);
-            // The task that waited for this may have ended.
+            // The send fails only if the caller has stopped waiting.
             connected.send(()).ok();
         });
         // An error means that the task is gone, since the process ends.
@@ -341,7 +342,7 @@ impl Handle {
         self.shared.missing_gateways()
     }
 
-    /// Returns the state of all Ingestors that read Kubernetes objects or logs, according to their statuses.
+    /// Summarises, from their statuses, the Ingestors that follow Kubernetes objects or logs instead of a webhook.
     #[must_use]
     pub fn followers(&self) -> Followers {
         let ingestors = self.shared.ingestors.all();
@@ -404,7 +405,7 @@ impl Handle {
     }
 
     async fn wait_until_idle(&self) {
-        // A queue's last act is to leave its slot; there is no event for the last of many.
+        // Nothing signals the end of the last queue, so this polls.
         let mut tick = tokio::time::interval(Duration::from_millis(5));
         while self.shared.slots.len() > 0 && !self.shared.stop.is_cancelled() {
             tick.tick().await;

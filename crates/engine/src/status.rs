@@ -83,13 +83,13 @@ pub enum StatusChange {
     Conditions,
 }
 
-/// Returns the status that the Ingestor should have.
+/// Computes the status that the Ingestor should have, from what the gateways report and from its stored status.
 #[must_use]
 pub fn project(inputs: &StatusInputs<'_>) -> IngestorStatus {
     let ingestor = inputs.ingestor;
     let before = ingestor.status.as_ref();
     let generation = ingestor.metadata.generation;
-    // As long as a journal was never reached, the backlog stays as the status has it.
+    // While some journal's counts are unknown (`whole` is false), the stored backlog is kept.
     let stored = before.filter(|_| !inputs.whole);
     let waiting = stored.map_or(inputs.waiting, |status| status.waiting.as_slice());
     let backlog = stored.and_then(|status| status.backlog);
@@ -114,7 +114,7 @@ pub fn project(inputs: &StatusInputs<'_>) -> IngestorStatus {
         _ => Some(state?.to_condition(kind, old_conditions, generation, inputs.now)),
     };
     let mut conditions: Vec<Condition> = states.into_iter().filter_map(to_condition).collect();
-    // Conditions that others added are theirs, and stay as they are.
+    // Conditions of other controllers are kept unchanged.
     let own_types = ConditionType::ALL.map(ConditionType::as_str);
     let is_foreign = |condition: &&Condition| !own_types.contains(&condition.type_.as_str());
     conditions.extend(old_conditions.iter().filter(is_foreign).cloned());
@@ -161,6 +161,8 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
     }
 }
 
+/// Computes the condition `Accepted`: whether gateways have loaded this generation of the spec. `facts` is their
+/// report. An Ingestor that follows objects or logs `inside` the cluster has rules of its own.
 fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if inputs.ingestor.spec.source.inside().is_some() {
         return source::accepted_condition(inputs);
@@ -186,7 +188,7 @@ fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
         };
         return condition_false(refusal_reason(refused), format!("{refused}{consequence}"));
     }
-    // A disabled Ingestor is never served. That the gateway has taken this up shows in the route's absence.
+    // A gateway drops the route of a disabled Ingestor, and then reports no generation for it.
     if !inputs.ingestor.spec.enabled && facts.generation.is_none() {
         let message = "the spec is valid; spec.enabled is false";
         return condition_true(Reason::AsExpected, message);
@@ -205,6 +207,8 @@ const fn refusal_reason(refused: &Refusal) -> Reason {
     }
 }
 
+/// Computes the condition `Ready`: whether the endpoint accepts requests, by the gateways' report (`facts`). An
+/// Ingestor that follows objects or logs `inside` the cluster has rules of its own.
 fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if !inputs.ingestor.spec.enabled {
         return condition_false(Reason::Disabled, "spec.enabled is false");
@@ -275,6 +279,7 @@ fn gateway_missing_condition(waiting: &[Waiting]) -> Option<ConditionState> {
     Some(condition_true(Reason::GatewayMissing, message))
 }
 
+/// Computes the condition `Degraded`. The first cause that applies is reported.
 fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     let recent = |failure: Option<&(Millis, String)>| {
         failure
@@ -304,6 +309,7 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     condition_false(Reason::AsExpected, "events are processed")
 }
 
+/// Returns the condition `Unauthenticated` if anybody can send events: without a signature, or with a public token.
 fn unauthenticated_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     if paths::accepts_unsigned(inputs.ingestor) {
         let message = "auth has an entry `none`: anybody can send events";
@@ -316,6 +322,7 @@ fn unauthenticated_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState
     Some(condition_true(Reason::AnyonesToken, message))
 }
 
+/// Returns the condition `Protected`, if the spec asks for two copies: whether the last event reached two regions.
 fn protected_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     let placement = inputs.ingestor.spec.placement.as_ref();
     placement.filter(|placement| placement.copies > 1)?;
@@ -358,6 +365,7 @@ fn counters(tally: &Tally, before: Option<&IngestorStatus>) -> Counters {
     }
 }
 
+/// Returns when the last event was accepted: the later of the journals' time and the one in the stored status.
 fn last_event_time(tally: &Tally, before: Option<&IngestorStatus>) -> Option<String> {
     let stored = before.and_then(|status| status.last_event_time.as_deref());
     let stored: Option<Timestamp> = stored.and_then(|stored| stored.parse().ok());

@@ -57,27 +57,31 @@ impl Storage {
         }
     }
 
-    /// Returns why the events of a namespace wait, if its Observations take too much room.
+    /// Returns why a namespace's writes must wait, if it exceeds its share of the cluster's limit of Observations.
     pub(super) fn hold_for(&self, namespace: &str) -> Option<Trouble> {
         let mut limit = self.limit.lock();
         if limit.is_unknown(namespace) {
             self.count_wanted.notify_one();
         }
-        limit.holds_back(namespace).then(|| { let message = format!(
-                "the cluster has reached its limit of {} Observations, and namespace {namespace} has more than its share. Its events wait in the journal. Set output.observation.ttlSecondsAfterCreation, delete old ones with `zen-fabric clean`, or raise the limit (--max-observations, in the chart observations.max)",
-                limit.max());
-Trouble::for_ingestor(HoldReason::StorageLimit, message) })
+        if !limit.holds_back(namespace) {
+            return None;
+        }
+        let message = format!(
+            "the cluster has reached its limit of {} Observations, and namespace {namespace} has more than its share. Its events wait in the journal. Set output.observation.ttlSecondsAfterCreation, delete old ones with `zen-fabric clean`, or raise the limit (--max-observations, in the chart observations.max)",
+            limit.max()
+        );
+        Some(Trouble::for_ingestor(HoldReason::StorageLimit, message))
     }
 }
 
-/// Tells the gateways the number for their page: they may read no Observation. Only the owner of the first bucket does
-/// so, since the cores' numbers differ between two counts.
+/// Sends the number of stored Observations to the gateways for their admin page, since they may not read Observations.
+/// Only the owner of bucket 0 sends it, because each core has a slightly different estimate.
 pub(super) async fn report_to_gateways(shared: Arc<Shared>) -> ! {
     loop {
         tokio::time::sleep(REPORT_EVERY).await;
         if shared.epoch(Bucket(0)).is_some() {
             let is_counted = shared.storage.is_counted.load(Ordering::Relaxed);
-            // The page shows no number rather than a wrong one.
+            // After a failed count the default is sent, so that the page shows no number rather than a wrong one.
             let stored = is_counted.then(|| shared.storage.observations());
             let (logs, stored) = (shared.logs.all(), stored.unwrap_or_default());
             let reports = join_all(logs.iter().map(|log| log.intake.report_stored(stored)));

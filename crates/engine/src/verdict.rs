@@ -45,7 +45,7 @@ with_names! {
     }
 }
 
-/// Returns what to do after the failure of a write of an Observation, or of a read that the write needs.
+/// Returns what to do after a failed API call for an Observation. `HoldName` backs off only that Observation's writes.
 #[must_use]
 pub fn verdict(failure: &Failure) -> Verdict {
     match &failure.cause {
@@ -62,6 +62,8 @@ pub fn verdict(failure: &Failure) -> Verdict {
     }
 }
 
+/// Maps the API server's error status to the next step of a write. `Look` reads the existing object, `AskPlain` tries a
+/// dry run with a harmless Observation, and a hold backs off one Observation or the whole Ingestor.
 fn verdict_for_status(
     verb: Verb,
     code: u16,
@@ -72,7 +74,7 @@ fn verdict_for_status(
     match (code, reason) {
         (409, "AlreadyExists") => Verdict::Look,
         (409, _) if verb == Verb::Update => Verdict::ReadAgain,
-        // A quota's admission lost a race with itself: the next attempt may win.
+        // Concurrent writes can conflict in the quota's admission; a retry may succeed.
         (409, _) => Verdict::HoldName(HoldReason::Conflict),
         (404, _) if resource == "namespaces" => Verdict::Dead(DeadReason::NamespaceGone),
         (404, _) if verb == Verb::Get || (verb == Verb::Update && resource == "observations") => {
@@ -90,16 +92,15 @@ fn verdict_for_status(
     }
 }
 
-/// Returns what to do after the API server refused an Observation. `plain` is the result of a dry run with a
-/// minimal Observation, which shows whether the server refuses every Observation.
+/// Decides what follows a refused Observation, by the result of a dry run with a harmless one. If that is accepted, the
+/// event is at fault and becomes a dead letter. If it is refused too, the Ingestor's writes are held.
 #[must_use]
 pub fn after_plain(plain: Result<(), &Failure>) -> Verdict {
     let Err(failure) = plain else {
         return Verdict::Dead(DeadReason::Refused);
     };
     match verdict(failure) {
-        // Also the plain one is refused; or its name is taken, which a dry run of a name that
-        // nobody else makes can't be.
+        // The harmless Observation is invalid too (`AskPlain`). The other three can't happen for its unused name.
         Verdict::AskPlain | Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew => {
             Verdict::HoldIngestor(HoldReason::Policy)
         }

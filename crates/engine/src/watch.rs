@@ -80,7 +80,7 @@ pub(super) async fn sync_namespaces(shared: Arc<Shared>, client: Client) {
     }
 }
 
-/// Removes the account of a deleted Ingestor. If its last events are still being processed, their queue does that.
+/// Removes a deleted Ingestor's rate limit and failure state. If a queue of it still runs, that queue does so later.
 fn forget_ingestor(shared: &Shared, uid: &IngestorUid) {
     info!(ingestor = %uid, "ingestor is gone; its backlog is finished");
     if !shared.slots.is_running(uid) {

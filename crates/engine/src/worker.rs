@@ -177,7 +177,7 @@ impl Queue {
             let now = self.shared.clock.instant();
             self.retry_at = self.retry_at.filter(|at| *at > now);
             self.close_when_due(now);
-            // Writes come first: they put aside what can't be written now, and the fetch reads on past it.
+            // Writes start first: they set aside held Observations, so that the fetch can read past them.
             self.start_writes(now);
             self.start_fetch(now);
             self.start_commit(now);
@@ -225,6 +225,7 @@ impl Queue {
 
     // === fetching ===
 
+    /// Starts to fetch the next events from the journal, if the queue may read and has memory for them.
     fn start_fetch(&mut self, now: Instant) {
         self.publish_crowded();
         let is_blocked = self.is_caught_up
@@ -236,9 +237,8 @@ impl Queue {
         if is_blocked {
             return;
         }
-        // A held Ingestor gets a few records, so that a probe has names to choose from; one with a
-        // pace gets what can be written within a second. Else the window is refilled when half is
-        // done, so that a fetch is worth its while.
+        // While all writes are held after failures, a few events suffice to choose a trial write from. With
+        // `maxPerMinute`, only as many are fetched as can be written within a second.
         let wanted = {
             let Ledger { holds, pace, .. } = &*self.account.lock();
             let max = if holds.holds_all() {
@@ -259,7 +259,7 @@ impl Queue {
             None
         } else {
             let memory = fetch::try_reserve_memory(&self.claimed, limit);
-            // A queue that holds memory doesn't wait for more: a log's many queues would all wait for each other.
+            // A queue that holds memory must not wait for more: the queues of a journal could deadlock.
             if memory.is_none() && !self.try_release_memory(now) {
                 return;
             }
@@ -271,7 +271,8 @@ impl Queue {
         self.fetching = Some(fetch.boxed());
     }
 
-    /// Reports for the Ingestor's status whether failed writes of some Observations keep all others waiting.
+    /// Records for the Ingestor's status whether this queue has stopped reading, because it has skipped [`MAX_SKIPPED`]
+    /// events behind failed writes.
     fn publish_crowded(&mut self) {
         let is_crowded = self.window.passed_over() >= MAX_SKIPPED;
         if self.is_crowded != is_crowded && self.parked.is_none() {
@@ -285,12 +286,13 @@ impl Queue {
         }
     }
 
-    /// Returns whether `wanted` more events fit into memory. To make room, skips events behind failed writes.
+    /// Returns whether to fetch `wanted` more events: the window isn't full, and a throttled queue has at most `wanted`
+    /// writes waiting. To make room, drops events that wait behind failed writes; the journal keeps them.
     fn has_room(&mut self, wanted: u32) -> bool {
         let is_paced = wanted < FETCH_RECORDS;
         let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
         let fits = |window: &Window, held_names: usize| {
-            // Held names are no work for now, and each other name is one write.
+            // Each Observation in the window is one write, except those that are held after failures.
             let writes = window.names().saturating_sub(held_names);
             !is_full(window) && (writes <= wanted || !is_paced)
         };
@@ -308,6 +310,8 @@ impl Queue {
         fits(&self.window, held_names)
     }
 
+    /// Adds fetched events and their memory reservation to the queue. If the fetch stopped at an event that can't be
+    /// processed yet, holds the Ingestor's writes and schedules a retry.
     fn on_fetched(&mut self, outcome: Result<Fetched, SubscriptionError>) {
         let fetched = match outcome {
             Ok(fetched) => fetched,
@@ -371,6 +375,7 @@ impl Queue {
 
     // === committing ===
 
+    /// Starts to store the outcomes of finished events in the journal. Only one commit runs at a time.
     fn start_commit(&mut self, now: Instant) {
         self.collect_outcomes();
         let must_wait = self.retry_at.is_some_and(|at| at > now) || !self.shared.is_gate_open();
@@ -388,6 +393,7 @@ impl Queue {
         self.committing = Some(commit.boxed());
     }
 
+    /// Counts the committed outcomes (`ends`) and frees their events. After a failure, queues them for the next commit.
     fn on_committed(&mut self, ends: Vec<Ended>, outcome: Result<(), SubscriptionError>) {
         if let Err(error) = outcome {
             self.uncommitted.splice(0..0, ends);
@@ -413,7 +419,8 @@ impl Queue {
     }
 }
 
-/// Returns whether the window is at least half full. Below that, a fetch brings enough to be worth its cost.
+/// Returns whether the window of events in memory has reached half of any limit. It is refilled only below that, so
+/// that each fetch is large enough to be worth its cost.
 fn is_full(window: &Window) -> bool {
     window.len() >= MAX_RECORDS / 2
         || window.items() >= MAX_ITEMS / 2

@@ -122,6 +122,8 @@ impl Writer {
         written
     }
 
+    /// Writes a batch by its deduplication strategy, and tries again at once after a conflict, up to [`MAX_ROUNDS`]
+    /// times. Other failures give dead letters, a hold (backoff), or the request to write the items one by one.
     async fn write_with_retries(&self, batch: &Batch) -> Written {
         let items = batch.items.as_slice();
         let Some((first, rest)) = items.split_first() else {
@@ -147,6 +149,7 @@ impl Writer {
             };
             match verdict(&failure) {
                 Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew => conflict = Some(failure),
+                // The API server finds the Observation invalid. Any item of an aggregate may be the cause.
                 Verdict::AskPlain if first.is_aggregate() && !rest.is_empty() => {
                     return Written::one_by_one();
                 }
@@ -165,8 +168,8 @@ impl Writer {
         })
     }
 
-    /// Creates the Observation of the `first` of `items`; the others are duplicates. One whose id belongs to an event
-    /// with another body gets a new id: two webhooks of a provider may send the same id to two gateways.
+    /// Creates the Observation of `first`, and counts the other `items` as duplicates. An item whose id was used with
+    /// another body gets a new id and its own Observation: two webhooks of a provider may send one id to two gateways.
     async fn create_with_unique_ids(
         &self,
         first: &Work,
@@ -207,7 +210,7 @@ impl Writer {
         Ok(stored)
     }
 
-    /// Creates the Observation that counts `items`, or adds to the existing one those that it doesn't count yet.
+    /// Adds `items` to the Observation that counts them, or creates it if it doesn't exist (`BeginAnew`).
     async fn aggregate(&self, first: &Work, items: &[Work]) -> Result<Vec<ItemEnd>, Failure> {
         let (namespace, name) = (&*first.home.namespace, first.item.name.as_str());
         let read = self.observations.get(namespace, name);
@@ -223,6 +226,7 @@ impl Writer {
         }
     }
 
+    /// Updates an aggregated Observation with the `items` that it doesn't count yet, and returns the outcomes of all.
     async fn add_to_aggregate(
         &self,
         items: &[Work],
@@ -247,8 +251,8 @@ impl Writer {
         Ok(ends)
     }
 
-    /// Handles the API server's refusal of the Observation of `work`. A dry run with a plain Observation in its
-    /// place shows whether the refusal is about this one or about all.
+    /// Finds out why the API server refused an Observation, by a dry run with a harmless one. If that is accepted, the
+    /// item becomes a dead letter. Otherwise the dry run's failure decides, usually for a hold.
     async fn diagnose_refusal(&self, work: &Work, failure: &Failure) -> Written {
         let (name, body) = object::plain_probe(work);
         let dry_run = self.observations.dry_run(&work.home.namespace, &name, body);
@@ -319,7 +323,7 @@ fn load_signal<T>(verb: Verb, outcome: &Result<T, Failure>, took: Duration) -> O
     }
 }
 
-/// Returns whether an event says that something has begun or ended.
+/// Returns whether an event sets `ended`, and so reports the beginning or end of something, such as an alert.
 fn is_transition_event(work: &Work) -> bool {
     work.item.spec.ended.is_some()
 }
@@ -329,8 +333,9 @@ fn outcomes_against(items: &[Work], annotations: &BTreeMap<String, String>) -> V
     items.iter().map(outcome).collect()
 }
 
-/// Returns an event's result if its Observation exists already. The annotations there say which event created it.
-/// Another payload means another event with the same id, unless the provider changes the payload of a repeated one.
+/// Returns an item's outcome, given the annotations of the existing Observation with its name: observed if this item
+/// created it, and else usually a duplicate. The same event id with another payload gives a dead letter, unless the
+/// provider changes the payloads of redeliveries (`is_rewritten`).
 fn outcome_against(work: &Work, annotations: &BTreeMap<String, String>) -> ItemEnd {
     let annotation = |name: &str| annotations.get(name).map(String::as_str);
     if annotation(RECORD) == Some(work.id.to_string().as_str()) {

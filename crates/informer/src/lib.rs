@@ -131,18 +131,19 @@ impl Informer {
 
     /// Marks the last batch of objects as handled, so that the informer goes on after it.
     pub fn done(&mut self, clock: &dyn Clock) {
-        self.feed.on_appended(now(clock), 0);
+        let skipped_as_too_large = 0;
+        self.feed.on_appended(now(clock), skipped_as_too_large);
     }
 
-    /// Delivers the last batch of objects again after a wait, since it couldn't be handled. If that happens
-    /// repeatedly, `feed.standing()`, which describes the state of the watch, gives `why` as the reason.
+    /// Schedules the last batch for another delivery after a backoff, since the caller couldn't handle it. After
+    /// repeated failures, the feed's state reports `why`.
     pub fn again(&mut self, clock: &dyn Clock, why: String) {
         let why = Trouble::Full(why);
         self.feed.on_append_failed(now(clock), why, rand::random());
     }
 
-    /// Sends the next request to the API server, if one is due. Closes a watch or drops a request that isn't needed
-    /// any more.
+    /// Starts the request that the feed wants next, if one is due; for a watch, joins a shared one if possible. Drops a
+    /// request or watch that the feed no longer needs.
     pub fn ask(&mut self, now: Instant) {
         self.feed.on_tick(now);
         if !self.feed.needs_open_request() {
@@ -187,7 +188,7 @@ impl Informer {
                     return feed.on_watch_opened(now.instant);
                 };
                 let after = feed.resume_version();
-                // Another informer may have opened one meanwhile.
+                // Another informer may have opened a shared watch meanwhile. This one is then dropped.
                 let reader = shared.join(&self.objects, after, now.instant);
                 let reader =
                     reader.unwrap_or_else(|| shared.open(&self.objects, after, lines, now.instant));

@@ -55,7 +55,7 @@ pub(super) struct Reader {
 }
 
 impl SharedWatches {
-    /// Returns a reader of an open watch that has all changes of `objects` after a version, if there is one.
+    /// Joins an open watch that covers `objects`, still has all changes `after` a version, and won't time out soon.
     pub(super) fn join(&self, objects: &Objects, after: Version, now: Instant) -> Option<Reader> {
         let mut watches = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         watches.retain(|watch| watch.strong_count() > 0);
@@ -99,6 +99,8 @@ impl SharedWatches {
 }
 
 impl Reader {
+    /// Creates a reader at the oldest buffered change. Returns `None` if the watch has ended (its last entry is `None`
+    /// or an error), or has already dropped changes `after` that version.
     fn new(watch: Arc<SharedWatch>, after: Version) -> Option<Self> {
         let recent = watch.recent.subscribe();
         let next_index = {
@@ -119,14 +121,14 @@ impl Reader {
         self.watch.opened_at
     }
 
-    /// Waits for the next change. Nothing is lost if the future is dropped.
+    /// Waits for the next change. The reader that gets the lock on the stream reads one for all readers. Cancel-safe.
     pub(super) async fn next(&mut self) -> InformerEvent {
         loop {
             if let Some(event) = self.next_buffered() {
                 return event;
             }
             tokio::select! {
-                // Its sender lives as long as this reader.
+                // This can't fail: the reader keeps the sender alive.
                 _ = self.recent.changed() => {}
                 mut lines = self.watch.lines.lock() => {
                     if !self.recent.has_changed().unwrap_or_default() {
@@ -144,7 +146,8 @@ impl Reader {
         }
     }
 
-    /// Returns the next change that was read from the API server, by whichever informer; `None`: there is none yet.
+    /// Returns the next buffered change that this reader's informer doesn't have yet; `None` if there is none. A reader
+    /// whose next change was dropped from the buffer gets an error that makes it watch anew.
     fn next_buffered(&mut self) -> Option<InformerEvent> {
         let recent = self.recent.borrow_and_update();
         loop {
@@ -165,6 +168,7 @@ impl Reader {
 }
 
 impl Recent {
+    /// Buffers a change (`None` marks the watch's end), and drops the oldest ones beyond [`MOST_BYTES`].
     fn push(&mut self, change: Option<WatchEvent>) {
         self.bytes += size(change.as_ref());
         self.changes.push_back(change);

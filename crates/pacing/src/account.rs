@@ -100,7 +100,8 @@ impl Accounts {
         self.by_uid.lock().remove(uid);
     }
 
-    /// Returns which of these Ingestors are held or blocked, and when the oldest event of the others was accepted.
+    /// Summarises these Ingestors for metrics: how many have writes `held` after failures, which can't write now
+    /// (`idle`), and when the oldest event of those without any hold or wait was accepted (`front`).
     pub fn summary<'a>(
         &self,
         ingestors: impl IntoIterator<Item = &'a IngestorUid>,

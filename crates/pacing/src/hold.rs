@@ -82,11 +82,10 @@ impl HoldReason {
         self.is_load() || matches!(self, Self::Conflict)
     }
 
-    /// Returns the maximum wait between two tries of a write that fails for this reason.
+    /// Returns the maximum backoff of a write that fails for this reason.
     ///
-    /// Where it heals by itself, work resumes within 2 s of its recovery: 1 s of waiting and as
-    /// much for the attempt. What a person has to mend may be tried every 30 s: 1,000 such
-    /// Ingestors then cost the server 33 refusals a second.
+    /// After a transient failure, work resumes within 2 s of the recovery: 1 s of waiting and 1 s for the attempt. A
+    /// failure that a person must fix is retried every 30 s: 1,000 such Ingestors cause 33 refusals a second.
     #[must_use]
     pub const fn longest_wait(self) -> Duration {
         if self.heals() {
@@ -135,11 +134,10 @@ impl Hold {
         self.attempts >= 3 || !self.reason.heals()
     }
 
+    /// Returns the hold that follows a failed write: one attempt more than `previous`, and the backoff for that count.
     fn next(previous: Option<&Self>, now: Instant, failed: Failed<'_>, jitter: f64) -> Self {
-        // The backoff begins anew when a failure that heals by itself is followed by one that a
-        // person has to mend, or the other way round. An API server that comes back may refuse the
-        // first request, before it knows the roles; it must not be left for half a minute because
-        // it was away before.
+        // The count restarts when a transient failure follows a lasting one, or the reverse. A restarted API server may
+        // refuse the first request before it has loaded the roles; its outage must not make that a 30 s wait.
         let same_kind = previous.filter(|hold| hold.reason.heals() == failed.reason.heals());
         let attempts = same_kind.map_or(0, |hold| hold.attempts).saturating_add(1);
         let wait = backoff(attempts, failed.reason.longest_wait(), jitter);
@@ -188,8 +186,8 @@ impl Holds {
         self.ingestor_failed(now, failed, jitter)
     }
 
-    /// Holds all writes of the Ingestor after a failure, and returns the hold if it is new. Failures of writes that
-    /// were under way together are one attempt, not many.
+    /// Holds all writes of the Ingestor after a failure, and returns the hold if there was none before. A failure
+    /// during a running hold doesn't extend it, so concurrent writes that fail together count as one attempt.
     pub fn ingestor_failed(
         &mut self,
         now: Instant,
@@ -240,7 +238,7 @@ impl Holds {
         self.ingestor_hold.is_some()
     }
 
-    /// Returns how many writes may be under way at once: `usual`, or one probe while the Ingestor is held.
+    /// Returns how many writes may be under way at once: `usual`, or one trial write while all are held.
     #[must_use]
     pub const fn width(&self, usual: usize) -> usize {
         if self.holds_all() { 1 } else { usual }

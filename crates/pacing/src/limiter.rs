@@ -103,8 +103,8 @@ impl Limiter {
         }
     }
 
-    /// Returns whether an Ingestor with `in_flight` writes may begin another: its first always, others if enough are
-    /// left.
+    /// Returns whether an Ingestor with `in_flight` writes may begin another. Its first is always allowed. Further ones
+    /// must leave a permit free, and stay within `SHARE_FACTOR` times the free permits.
     #[must_use]
     pub fn has_room_for(&self, in_flight: usize) -> bool {
         if in_flight == 0 {
@@ -137,6 +137,7 @@ impl Limiter {
         let grow = limit.saturating_sub(state.limit);
         let shrink = state.limit.saturating_sub(limit);
         state.limit = limit;
+        // Permits in use can't be revoked. `surplus` counts those to destroy on return; growth cancels that first.
         let reused = grow.min(state.surplus);
         state.surplus -= reused;
         self.permits.add_permits(grow - reused);
@@ -158,6 +159,7 @@ impl Limiter {
 }
 
 impl Drop for Permit {
+    /// Returns the permit to the limiter, or destroys it if the limit has shrunk below the permits that exist.
     fn drop(&mut self) {
         if self.is_probe {
             return;

@@ -43,7 +43,7 @@ impl Pace {
         matches!(self.per_minute, Some(0))
     }
 
-    /// Returns whether a write is allowed, without taking a token for it.
+    /// Returns whether `maxPerMinute` allows a write now, or else when. Takes no token from the token bucket.
     #[must_use]
     pub fn check(&self, now: Instant) -> Permission {
         let Some(per_minute) = self.per_minute else {
@@ -59,7 +59,7 @@ impl Pace {
         }
     }
 
-    /// Takes the token for one write.
+    /// Takes the token for one write: moves the time at which the token bucket is full again by one interval.
     pub fn spend(&mut self, now: Instant) {
         if let Some(per_minute) = self.per_minute.filter(|n| *n > 0) {
             let start = self.full_at.map_or(now, |full_at| full_at.max(now));
@@ -83,9 +83,8 @@ impl Pace {
     }
 }
 
-/// Returns how long an Ingestor can save up writes that `maxPerMinute` allowed but that weren't made: for one
-/// second, or for the time of a single write if fewer than one a second are allowed. So a caller that comes a
-/// little late loses no writes, and in any minute there is at most a sixtieth more than `maxPerMinute`.
+/// Returns the token bucket's capacity as a duration: one second, or one write's interval if that is longer. So a
+/// slightly late caller loses no writes, and no minute has more than a sixtieth above `maxPerMinute`.
 fn burst(per_minute: u32) -> Duration {
     let interval = MINUTE / per_minute;
     interval.max(Duration::from_secs(1))
@@ -143,13 +142,13 @@ impl Width {
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
-        reason = "kept between LEAST and MOST, both small and positive"
+        reason = "kept between MIN and MAX, both small and positive"
     )]
     pub const fn get(&self) -> usize {
         self.limit as usize
     }
 
-    /// Adjusts the limit to the result of one call, during which `in_use` writes were under way. Returns the new limit.
+    /// Adapts the limit of concurrent writes (AIMD) to one call's result, and returns it. `in_use` were in flight.
     pub fn learn(&mut self, now: Instant, in_use: usize, signal: Signal) -> usize {
         match signal {
             Signal::Answered(took) => {
@@ -160,8 +159,8 @@ impl Width {
                 if mean > Self::SLOW_SECS {
                     self.shrink(now, Self::SLOW_DOWN, Duration::from_secs_f64(mean));
                 } else if in_use.saturating_mul(4) >= self.get().saturating_mul(3) {
-                    // A width that isn't used says nothing about whether more would do. One
-                    // Ingestor alone uses four fifths of it, three of the least four.
+                    // The limit grows only while three quarters of it are used. A single Ingestor can reach that: its
+                    // share is four fifths, or three writes at the minimum of four.
                     self.limit = (self.limit + 1.0 / self.limit).min(Self::MAX);
                 }
             }

@@ -43,7 +43,8 @@ impl Count {
         self.stored.saturating_add(self.created)
     }
 
-    /// Returns whether to count anew, where `allowed` Observations are allowed. If so, the count begins now.
+    /// Returns whether the Observations must be counted again, and if so marks the count as begun. Counts are more
+    /// frequent once those created since the last one reach a tenth of the room left below `allowed`.
     fn is_due(&mut self, allowed: u64, now: Instant) -> bool {
         let free = allowed.saturating_sub(self.sum());
         let every = if self.created.saturating_mul(RESERVE_DIVISOR) >= free {
@@ -53,7 +54,7 @@ impl Count {
         };
         let is_due = self.counted_at.is_none_or(|at| now >= at + every);
         if is_due {
-            // The answer may contain these already. Those that are created from now on are added to it.
+            // The coming count replaces `stored`. Only Observations created from now on are added to it.
             self.stored = self.sum();
             self.created = 0;
             self.counted_at = None;
@@ -91,7 +92,7 @@ impl StorageLimit {
         self.is_near() && !self.namespaces.contains_key(namespace)
     }
 
-    /// Returns how many Observations a namespace may hold at the moment.
+    /// Returns how many Observations one namespace may hold now: ten times the room left below 110 % of the limit.
     const fn share(&self) -> u64 {
         let hard_limit = self.max.saturating_add(self.max / RESERVE_DIVISOR);
         let free = hard_limit.saturating_sub(self.stored());
@@ -120,15 +121,15 @@ impl StorageLimit {
     pub fn due_for_count(&mut self, now: Instant) -> Vec<Option<String>> {
         let cluster = self.total.is_due(self.max, now).then_some(None);
         let share = self.share();
-        // Without any room, all wait, whatever they hold.
+        // With a share of 0 every namespace waits, so none needs counting.
         let namespaces = self.namespaces.iter_mut().filter(|_| share > 0);
         let namespaces = namespaces
             .filter_map(|(name, count)| count.is_due(share, now).then(|| Some(name.clone())));
         cluster.into_iter().chain(namespaces).collect()
     }
 
-    /// Takes the API server's answer for one of the namespaces that [`Self::due_for_count`] has returned. Without an answer,
-    /// the namespace is due again.
+    /// Records the API server's count of Observations in a namespace, or with `None` in the cluster. Forgets the
+    /// namespaces' counts once the limit is no longer near.
     pub fn record_count(&mut self, now: Instant, namespace: Option<&str>, stored: u64) {
         let count = match namespace {
             None => Some(&mut self.total),

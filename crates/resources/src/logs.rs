@@ -72,6 +72,7 @@ impl Logs {
         uri
     }
 
+    /// Sends a request for a log, and waits for the response's head. A timeout means that the log has no line yet.
     async fn begin(&self, uri: String) -> Result<http::Response<Body>, Unread> {
         let call = Call::new(Verb::Get, "pods/log", uri);
         let answer = call::begin(&self.client, &call, &self.users);
@@ -93,7 +94,7 @@ impl Logs {
     pub async fn open(self, log: Log) -> Result<Lines<Body>, Unread> {
         let answer = self.begin(self.stream_uri(&log)).await?;
         let lines = Lines::new(answer.into_body()).cut_at(MAX_LINE_BYTES);
-        // One that is followed may break off in the midst of a line without a sign of it, and is read again.
+        // A followed log may break off in mid-line. Its unterminated last line is dropped, and read again later.
         Ok(lines.with_rest(!log.follow))
     }
 

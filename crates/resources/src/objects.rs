@@ -85,7 +85,7 @@ impl Which {
             uri.extend(value.bytes().map(percent));
         };
         match ask {
-            // Without selectors: a server may have to pass over all objects to find one that matches.
+            // Only the current `resourceVersion` is wanted. A selector could make the server scan all objects.
             Ask::Look => {
                 add("limit", "1");
                 return uri;
@@ -145,8 +145,8 @@ impl Objects {
         Self::new(client, which, Vec::new())
     }
 
-    /// Returns whether this reads all objects that `other` reads, with the same rights. It may read more, which field
-    /// selectors of `other` leave out.
+    /// Returns whether this reader sees every object that `other` sees: the same users, kind, namespace and labels, and
+    /// only field selectors that `other` has too.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         let without_fields = |which: &Which| Which {
@@ -165,9 +165,11 @@ impl Objects {
         self.answer(&ask).await.unwrap_or_else(Answer::Failed)
     }
 
+    /// Sends a list, watch or discovery (`Find`) request within [`TIME_LIMIT`], and parses the response. The body of an
+    /// accepted watch is returned unread, as a stream of lines.
     async fn answer(&self, ask: &Ask) -> Result<Answer, Failure> {
         let call = Call::new(Verb::List, self.which.resource.clone(), self.which.uri(ask));
-        // What is served is no secret, and a user without rights may not ask for it.
+        // Discovery isn't impersonated: it reveals no secret, and the user may lack the right to it.
         let users: &[String] = if *ask == Ask::Find { &[] } else { &self.users };
         let answer = tokio::time::timeout(TIME_LIMIT, async {
             let response = call::begin(&self.client, &call, users).await?;
@@ -223,7 +225,7 @@ fn interpret_error(
             let token = token.filter(|token| !token.is_empty()).map(Into::into);
             Failure::Forgotten { token }
         }
-        // The right that is missing is this process's own.
+        // This process lacks the right to impersonate; the user's own rights weren't checked.
         403 if cause.to_string().contains("cannot impersonate") => Failure::Denied {
             missing: "impersonate",
         },
@@ -233,6 +235,7 @@ fn interpret_error(
     })
 }
 
+/// Looks up `resource` in a discovery document, and returns whether it exists and can be listed and watched.
 fn find_resource(body: &[u8], resource: &str) -> Found {
     let list: ApiResourceList = serde_json::from_slice(body).unwrap_or_default();
     let found = list.resources.iter().find(|entry| entry.name == *resource);

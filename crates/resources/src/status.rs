@@ -148,7 +148,7 @@ fn non_empty<T>(items: &[T]) -> Option<&[T]> {
     (!items.is_empty()).then_some(items)
 }
 
-/// Returns an Ingestor's progress in following objects or logs, for a merge patch. Absent fields are `null`,
+/// Returns `status.source`, the progress in following objects or logs, for a merge patch. Absent fields are `null`,
 /// because the patch would otherwise keep their old values.
 fn source_patch(source: &Followed) -> Value {
     json!({

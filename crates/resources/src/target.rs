@@ -59,7 +59,7 @@ impl Remediator {
         }
     }
 
-    /// Finds the resource of the target's kind. Returns `None` if the API server has no such kind.
+    /// Resolves a remediation's target to its API path by discovery. Returns `None` if the API server has no such kind.
     pub async fn find(&self, target: &remediation::Target) -> Result<Option<Found>, Failure> {
         let version = &target.api_version;
         let (group, root) = match version.split_once('/') {
@@ -97,7 +97,7 @@ impl Remediator {
         }))
     }
 
-    /// Returns a `CronJob` or `Job` in the remediator's own namespace; without a name, all of them.
+    /// Returns the API path and title of a `CronJob` or `Job` in this namespace. An empty `name` gives the collection.
     #[must_use]
     pub fn batch(&self, resource: &str, name: &str) -> Found {
         let namespace = &self.namespace;
@@ -120,7 +120,8 @@ impl Remediator {
         self.send(&jobs, call).await.map(drop)
     }
 
-    /// Counts the unfinished Jobs of a `RemediationRule`. Those with `completions` successful Pods have finished.
+    /// Counts the unfinished Jobs of a `RemediationRule`, page by page. The field selector already leaves out Jobs with
+    /// `completions` successful Pods.
     pub async fn unfinished(&self, rule: &str, completions: u64) -> Result<usize, Failure> {
         let jobs = self.batch("jobs", "");
         let label = RULE_LABEL.replace('/', "%2F");
@@ -149,7 +150,7 @@ impl Remediator {
         self.send(found, call).await
     }
 
-    /// Merges `patch` into the object that a remediation changes, and returns the result. If `is_trial` is set, the
+    /// Merges `patch` into the object that a remediation changes, and returns the result. If `is_dry_run` is set, the
     /// API server stores nothing.
     ///
     /// # Errors
@@ -169,13 +170,13 @@ impl Remediator {
         self.send(found, call).await
     }
 
-    /// Deletes the object that a remediation changes if it still has this UID. If `is_trial` is set, the API server
+    /// Deletes the object that a remediation changes if it still has this UID. If `is_dry_run` is set, the API server
     /// only checks whether that is allowed.
     ///
     /// # Errors
     /// The API server refuses the deletion, with 404 if the object is gone, and 409 if another one has its name.
     pub async fn delete(&self, found: &Found, uid: &str, is_trial: bool) -> Result<(), Failure> {
-        // It must stand here: API servers overlook a `dryRun` in the URL when there is a body.
+        // `dryRun` goes into the body: the API server ignores it in the URL when a delete has a body.
         let trial: &[&str] = if is_trial { &["All"] } else { &[] };
         let options = json!({
             "apiVersion": "v1", "kind": "DeleteOptions", "dryRun": trial,
@@ -185,6 +186,8 @@ impl Remediator {
         self.send(found, call).await.map(drop)
     }
 
+    /// Sends a call as the namespace's `zen-remediator`, and parses the JSON response. For an object outside of the
+    /// namespace, its account in the core's namespace is tried first.
     async fn send(&self, found: &Found, call: Call) -> Result<Value, Failure> {
         let (verb, object) = (call.verb, call.object.clone());
         let is_home = found.namespace.as_ref() == Some(&self.namespace);

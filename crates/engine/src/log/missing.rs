@@ -62,8 +62,8 @@ impl Log {
 }
 
 impl Logs {
-    /// Returns how many unfinished events of an Ingestor each gateway had when it last answered. The journal of
-    /// this process is left out, since it belongs to no gateway.
+    /// Returns how many unfinished events of an Ingestor each gateway had when it last answered; this process's own
+    /// journal is left out. `written` says that the outage is old enough for the status to have that number.
     pub(crate) fn gateway_backlogs(&self, uid: &IngestorUid, now: Instant) -> Vec<GatewayBacklog> {
         let KnownLogs { attached, detached } = &*self.known.read();
         let attached = attached.values().filter(|log| !log.queues.is_local());
@@ -107,7 +107,8 @@ impl Logs {
         attached.chain(detached).sum()
     }
 
-    /// Returns the stage of each gateway's outage: see [`step`]. `None` stands for gateways that were never reached.
+    /// Returns each journal's outage stage, from 0 to 3 (see [`step`]). The entry without an id stands for gateways
+    /// that this core has never reached: their outage is as long as its uptime.
     pub(crate) fn outage_stages(&self, now: Instant) -> Vec<(Option<LogId>, u8)> {
         let outages = self.outages(now).into_iter();
         let stages = outages.map(|(id, lost_for)| (Some(id), step(lost_for)));
@@ -126,14 +127,13 @@ impl Logs {
         attached.chain(detached).collect()
     }
 
-    /// Returns whether all gateways have been unreachable for so long that senders can't reach one either.
+    /// Returns whether no gateway has been reachable for at least [`UNSERVED`], so that senders get no answer either.
     pub(crate) fn is_unserved(&self, now: Instant) -> bool {
         let mut outages = self.outages(now).into_iter();
         self.uptime(now) >= UNSERVED && outages.all(|(_, lost_for)| lost_for >= UNSERVED)
     }
 
-    /// Returns whether a gateway was lost lately, and may have events that this core doesn't know of. One that is
-    /// missing for longer isn't waited for.
+    /// Returns whether a gateway became unreachable less than [`MISSING`] ago. It may have events unknown to this core.
     pub(crate) fn is_any_lost(&self, now: Instant) -> bool {
         let mut outages = self.outages(now).into_iter();
         outages.any(|(_, lost_for)| !lost_for.is_zero() && lost_for < MISSING)

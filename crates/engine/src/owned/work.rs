@@ -38,6 +38,7 @@ impl DerefMut for Buckets {
 }
 
 impl Buckets {
+    /// Returns the current period of ownership (tenure) of each writable bucket, and caches the map until a change.
     pub(super) fn tenures(&mut self) -> Arc<BTreeMap<Bucket, Tenure>> {
         let states = self.by_bucket.iter();
         let cached = self.tenures.get_or_insert_with(|| {
@@ -81,6 +82,7 @@ pub(super) enum ClaimState {
 }
 
 impl ClaimState {
+    /// Returns whether work runs under this claim: it is accepted, or an earlier one is while this one is pending.
     pub(super) const fn is_active(self) -> bool {
         match self {
             Self::Accepted(_) => true,

@@ -26,7 +26,8 @@ pub(super) struct Skipped {
 }
 
 impl Skipped {
-    /// Returns whether an event must be skipped, since it would overtake a skipped one. If so, records that.
+    /// Skips an event if it writes to an Observation that has skipped events already, and returns whether it did. The
+    /// event's other Observations are then skipped too, so that each keeps its order.
     pub(super) fn skips(&mut self, position: Position, items: &[Verdict]) -> bool {
         if self.first_position.is_none() {
             return false;
@@ -59,8 +60,8 @@ impl Skipped {
 }
 
 impl Window {
-    /// Makes room in memory: leaves events of held Observations in the journal for later. The oldest event of each
-    /// stays, and so do split events and those before them. Returns whether any event was dropped.
+    /// Frees memory by dropping the later events of Observations whose writes are held after failures; the journal
+    /// keeps them. Each keeps its oldest event, and all up to its last split event. Returns whether any was dropped.
     pub fn pass_over(&mut self, is_held: impl Fn(&str) -> bool) -> bool {
         let before = self.skipped.count;
         let lanes = self.lanes.iter();
@@ -72,7 +73,8 @@ impl Window {
         self.skipped.count > before
     }
 
-    /// Skips a lane's newest events, back to its first one or to one that was split.
+    /// Drops the newest events queued for the Observation `name`, and records them as skipped. Stops at the oldest
+    /// event, or at one that has several writes.
     fn drop_lane_tail(&mut self, name: &Arc<str>) {
         while let Some(lane) = self.lanes.get_mut(name)
             && lane.waiting.len() > 1

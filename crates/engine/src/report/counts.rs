@@ -29,13 +29,14 @@ impl Reporter {
         for log in self.view.logs() {
             let mut of_log = log.states.tally(uid);
             if !log.queues.is_local() {
+                // Gateways' backlogs are added below, from `waiting`, which also covers gateways that are gone.
                 of_log.backlog = 0;
             }
             totals::add(&mut tally, &of_log);
         }
         let logs = &self.shared.logs;
         let mut backlogs = logs.gateway_backlogs(uid, now);
-        // While the write gate was shut no status could be written, so they may not have yet what is known.
+        // If this core couldn't write lately, the stored backlogs may be stale, so its own numbers count.
         let is_lately = |at| now.saturating_duration_since(at) < WRITTEN;
         if self.gate_shut_at.is_some_and(is_lately) {
             for backlog in &mut backlogs {
@@ -66,7 +67,7 @@ impl Reporter {
         }
     }
 
-    /// Updates the metric of events in unreachable gateways. It covers all cores, since each sees every status.
+    /// Updates the gauge of events in missing gateways from all Ingestors' statuses, at most every [`GAUGE_EVERY`].
     pub(super) fn update_missing_gauge(&mut self, now: Instant) {
         let is_fresh = |at| now.saturating_duration_since(at) < GAUGE_EVERY;
         if self.missing_updated_at.is_some_and(is_fresh) {
@@ -81,7 +82,7 @@ impl Reporter {
             names.insert(missing.gateway);
         }
         for returned in self.missing_gateways.difference(&names) {
-            // An error says that there is no such series.
+            // The removal fails only if the series doesn't exist.
             gauge.remove_label_values(&[returned.as_str()]).ok();
         }
         self.missing_gateways = names;

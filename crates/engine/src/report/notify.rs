@@ -20,8 +20,8 @@ impl Reporter {
         }
     }
 
-    /// Creates an Observation if the Ingestor's sender has fallen silent, or is heard of again. If this core ends
-    /// before the status is written, the next one finds the Observation.
+    /// Creates an Observation if the pending status says that the sender has fallen silent, or is sending again. If
+    /// this core dies before the status write, the next owner finds that the Observation exists already.
     pub(super) async fn notify_of_silence(&self, pending: &PendingWrite) -> Result<(), Failure> {
         let now = self.shared.clock.now();
         let Some((id, spec)) = silence_notification(&pending.ingestor, &pending.status, now) else {

@@ -18,7 +18,8 @@ pub(super) struct Recent {
 }
 
 impl Recent {
-    /// Selects the failures that are recent, and that happened under the spec that is in force.
+    /// Selects the Ingestor's last dead letter and last expression error for its status. Leaves out a failure that is
+    /// older than [`RECENT_MS`], or that happened under an earlier spec.
     pub(super) fn from_ledger(
         ledger: &Ledger,
         shared: &Shared,

@@ -32,8 +32,9 @@ pub(super) struct View {
 }
 
 impl View {
-    /// Reads all changes since the last call. Returns the Ingestors whose status may have to change. If the changes
-    /// are incomplete, this includes all of `tracked`, as some of these may have been deleted.
+    /// Reads what has changed since the last call in ownership, journals, Ingestors and running queues. Returns the
+    /// Ingestors whose status must be checked. `Since::All` means that the list of changes is incomplete; for
+    /// Ingestors, all of `tracked` are then returned too, since some may have been deleted.
     pub(super) fn refresh<'a>(
         &mut self,
         shared: &Shared,
@@ -112,6 +113,7 @@ impl View {
         had_all_counts != has_all_counts || !is_same_list
     }
 
+    /// Recomputes the backlog of every Ingestor in the owned buckets.
     fn count_all(&mut self, shared: &Shared, now: Instant) {
         self.backlogs.clear();
         for (uid, backlog) in shared.logs.backlogs(now) {
@@ -148,7 +150,8 @@ impl View {
         self.has_all_counts
     }
 
-    /// Returns how long gateways have accepted events without a break; `None`: the last events of one may be unknown.
+    /// Returns how long some gateway has been accepting events without a break. Returns `None` if none is, or if a
+    /// gateway may have events that this core hasn't heard of.
     pub(super) fn served_for(&self, shared: &Shared, now: Instant) -> Option<Duration> {
         let since = self.served_since?;
         let is_known = self.has_all_counts && !shared.logs.is_any_lost(now);

@@ -33,7 +33,8 @@ pub enum Due {
     },
 }
 
-/// Returns whether to remove an Observation at `now`, or which events it must wait for after its TTL.
+/// Decides whether an Observation may be removed at `now`. `Due::Unless` means that its TTL has expired, but it must
+/// stay while an unfinished event could create it again.
 #[must_use]
 pub fn due(object: &Aging, now: Millis) -> Due {
     let meta = &object.metadata;
@@ -57,12 +58,12 @@ pub fn due(object: &Aging, now: Millis) -> Due {
             logs: logs_counted(record, &object.spec.applied),
             before: window_end,
         },
-        // Somebody else's, or its annotations were taken away: nothing of ours depends on it.
+        // Without our annotations, no event in a journal is known to depend on the Observation.
         _ => Due::Yes,
     }
 }
 
-/// Returns whether events may still be counted in an Observation.
+/// Returns whether an Observation's deduplication window may still get events: until a minute after its end.
 #[must_use]
 pub fn window_is_open(object: &Aging, now: Millis) -> bool {
     let end = annotation(object, WINDOW_END).and_then(parse_time);
@@ -85,6 +86,7 @@ fn parse_log(text: &str) -> Option<LogId> {
     u32::from_str_radix(text, 16).ok().map(LogId)
 }
 
+/// Returns the journals whose events an Observation counts: that of `record`, which created it, and those in `applied`.
 fn logs_counted(record: RecordId, applied: &[Applied]) -> Vec<LogId> {
     let counted = applied.iter().filter_map(|entry| parse_log(&entry.log));
     let others = counted.filter(|log| *log != record.log);

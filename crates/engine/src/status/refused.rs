@@ -19,8 +19,8 @@ const EVENT_AGAIN_SECS: i64 = 3_600;
 /// Longest note of a Kubernetes Event, in characters; API servers take 1,024 bytes.
 const MAX_NOTE_CHARS: usize = 500;
 
-/// Returns the new list of refused requests, made from the reports of gateways (`reported`) and the stored list
-/// (`before`). Unless every gateway was heard (`is_complete`), no count falls.
+/// Merges the gateways' counts of refused requests (`reported`) with those in the status (`stored_entries`), by reason
+/// and newest first. A count may fall only if all gateways have reported (`is_complete`). Old reasons expire.
 pub(super) fn merge_refusals(
     reported: &[GatewayRefusals],
     before: &[RefusedRequests],
@@ -33,7 +33,7 @@ pub(super) fn merge_refusals(
             continue;
         };
         let count = entry.count.max(if is_complete { 0 } else { stored.count });
-        // The gateway that refused the last request may be gone.
+        // The stored request may be newer, if the gateway that refused it is gone.
         if unix_seconds(&stored.last_time) > unix_seconds(&entry.last_time) {
             entry.clone_from(stored);
         }
@@ -48,7 +48,7 @@ pub(super) fn merge_refusals(
     let now_secs = now.0.div_euclid(1_000);
     entries
         .retain(|entry| now_secs.saturating_sub(unix_seconds(&entry.last_time)) < SHOWN_FOR_SECS);
-    // All times have one form, so that they sort as texts.
+    // All times have the same format, so their text order is their time order.
     entries.sort_by(|a, b| (&b.last_time, &a.reason).cmp(&(&a.last_time, &b.reason)));
     entries.truncate(REFUSALS);
     entries

@@ -20,7 +20,8 @@ const OUTAGE_GRACE: Duration = Duration::from_hours(1);
 /// Time until the next look at an Ingestor whose event is overdue, while a gateway is away that may have it.
 const RECHECK_AFTER: Duration = Duration::from_secs(5);
 
-/// Returns the condition `Silent`. `None`: people needn't know whether events come.
+/// Computes the condition `Silent`: whether no event has come for `spec.silentAfter`. It stays true until a new event
+/// comes. After an outage, senders get a grace period. `None`: the Ingestor is disabled or lacks that field.
 pub(super) fn silent_condition(
     inputs: &StatusInputs<'_>,
     last_event: Option<&str>,
@@ -50,7 +51,7 @@ pub(super) fn silent_condition(
     Some(condition_false(Reason::AsExpected, message))
 }
 
-/// Returns after which time the condition `Silent` in `status` has to be judged again, even if nothing happens.
+/// Returns how soon the condition `Silent` may turn true and must be checked again; `None` unless it is false now.
 pub(crate) fn silence_recheck_after(
     ingestor: &Ingestor,
     status: &IngestorStatus,
@@ -63,8 +64,8 @@ pub(crate) fn silence_recheck_after(
     Some(if wait.is_zero() { RECHECK_AFTER } else { wait })
 }
 
-/// Returns an id and the `spec` of the Observation that has to exist before `new` becomes the Ingestor's status.
-/// `None`: no silence has begun or ended.
+/// Returns the id and `spec` of the Observation that announces a change of the condition `Silent` between the stored
+/// status and `new`. Returns `None` if no silence has begun or ended.
 pub(crate) fn silence_notification(
     ingestor: &Ingestor,
     new: &IngestorStatus,
@@ -111,15 +112,15 @@ fn find_silent(status: &IngestorStatus) -> Option<&Condition> {
     conditions.find(|condition| condition.type_ == ConditionType::Silent.as_str())
 }
 
-/// Returns the time of the last event, or when the condition became `False` if that is later: an Ingestor that is
-/// new or was disabled gets the whole time.
+/// Returns when the wait for the next event began: at the last event, or when `Silent` turned false if that is later.
+/// So a new or re-enabled Ingestor gets a full interval.
 fn quiet_since(silent: &Condition, last_event: Option<&str>) -> Timestamp {
     let last_event = last_event.and_then(|at| at.parse().ok());
     let false_since = silent.last_transition_time.0;
     last_event.map_or(false_since, |at: Timestamp| at.max(false_since))
 }
 
-/// Returns when an event is overdue. Times in a status are rounded down to the second.
+/// Returns when an event is overdue: `interval` after `since`, plus a second, as a status rounds times down.
 fn overdue_at(since: Timestamp, interval: Duration) -> Millis {
     let due = Millis(since.as_millisecond()).plus(interval);
     due.plus(Duration::from_secs(1))

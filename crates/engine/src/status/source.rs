@@ -22,7 +22,8 @@ use controllers::{
 };
 use journal::facts::Refusal;
 
-/// Returns how far the source was read. Until this core has a report of that, the status keeps what it says.
+/// Returns how far the Ingestor has read its objects or logs: as last reported, or else as the status has it. Returns
+/// `None` for a webhook.
 pub(super) fn source_progress(inputs: &StatusInputs<'_>) -> Option<Followed> {
     inputs.ingestor.spec.source.inside()?;
     let before = inputs.ingestor.status.as_ref();
@@ -30,7 +31,8 @@ pub(super) fn source_progress(inputs: &StatusInputs<'_>) -> Option<Followed> {
     reported.or_else(|| before?.source.as_ref()).cloned()
 }
 
-/// Returns whether `after` is the first position from which the source can resume. From then on no change is missed.
+/// Returns whether a source has just got its first position to resume from, or the first under changed settings (`of`
+/// is their digest). From then on no change is missed.
 pub(super) fn has_begun(before: Option<&Followed>, after: Option<&Followed>) -> bool {
     let has_position = |followed: &Followed| {
         followed.version.is_some() || followed.list.is_some() || followed.lines.is_some()
@@ -41,7 +43,8 @@ pub(super) fn has_begun(before: Option<&Followed>, after: Option<&Followed>) -> 
     before.is_none_or(|before| before.of != after.of || !has_position(before))
 }
 
-/// Returns the stored condition `Ready`, which stays while this core has no report of the source after a takeover.
+/// Returns the stored condition `Ready` of an Ingestor that follows objects or logs, while its source hasn't reported
+/// to this core yet, as after a takeover. Only a condition of the current generation counts.
 pub(super) fn ready_of_former_owner<'a>(inputs: &StatusInputs<'a>) -> Option<&'a Condition> {
     let ingestor = inputs.ingestor;
     if inputs.source.is_some() || !ingestor.spec.enabled {
@@ -55,6 +58,7 @@ pub(super) fn ready_of_former_owner<'a>(inputs: &StatusInputs<'a>) -> Option<&'a
     })
 }
 
+/// Computes `Accepted` for an Ingestor that follows objects or logs, from the gateways' report on its spec (`facts`).
 pub(super) fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     let pending = |message| condition_unknown(Reason::Pending, message);
     let Some(facts) = inputs.facts else {
@@ -82,6 +86,8 @@ pub(super) fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     }
 }
 
+/// Computes `Ready` for an Ingestor that follows objects or logs. `Stands` means that the source is stalled; a stall
+/// for a full journal still counts as ready.
 pub(super) fn ready_condition(inputs: &StatusInputs<'_>, source: Inside<'_>) -> ConditionState {
     let namespace = inputs.ingestor.metadata.namespace.as_deref();
     let namespace = namespace.unwrap_or_default();
@@ -145,8 +151,8 @@ pub(super) fn ready_condition(inputs: &StatusInputs<'_>, source: Inside<'_>) -> 
     condition_false(reason, message)
 }
 
-/// Returns the last period in which changes of followed objects or logs may be missing, and for how many more
-/// milliseconds the status shows it; `None`: none lately. Until this core has a report, that in the status counts.
+/// Returns the source's last gap (a period in which changes may have been missed) and for how many more milliseconds
+/// the status shows it. Uses the stored status until the source has reported to this core.
 fn recent_gap<'a>(
     ingestor: &'a Ingestor,
     source: Option<&'a SourceState>,
@@ -161,7 +167,7 @@ fn recent_gap<'a>(
     (remaining_ms > 0).then_some((gap, remaining_ms))
 }
 
-/// Returns how much longer the status shows the source's last gap. It must be written again after that.
+/// Returns how much longer the status reports that the source may have missed changes; `None` if it doesn't.
 pub(crate) fn gap_shown_for(
     ingestor: &Ingestor,
     source: Option<&SourceState>,
@@ -180,7 +186,7 @@ pub(super) fn degraded_condition(inputs: &StatusInputs<'_>) -> Option<ConditionS
     }
     let (gap, _) = recent_gap(inputs.ingestor, inputs.source, inputs.now)?;
     let consequence = match gap.missed {
-        // Every object's newest version was told.
+        // Only intermediate versions were missed: the newest version of each object was delivered.
         Missed::Replaced => return None,
         Missed::Restored => {
             "the API server was restored to an earlier state: changes may be missing"

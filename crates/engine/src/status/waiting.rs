@@ -45,9 +45,9 @@ pub fn step(lost_for: Duration) -> u8 {
     passed.into_iter().sum()
 }
 
-/// Returns the gateways in which unfinished events of an Ingestor wait, for the Ingestor's status. `before` is the
-/// list in the present status. A gateway that this process has never reached is reported as missing only if the
-/// process has looked for gateways (`age`) for at least [`MISSING`].
+/// Computes `status.waiting`: the gateways that hold unfinished events of an Ingestor. The stored entry is kept for a
+/// gateway that has been unreachable for long (`written`), or that this core has never reached. In the second case, the
+/// core's `uptime` counts as the length of the outage. An outage of [`MISSING`] sets `missing_since`.
 #[must_use]
 pub fn waiting(
     backlogs: &[GatewayBacklog],
@@ -89,7 +89,7 @@ pub fn waiting(
             entries.push(keep(stored, age));
         }
     }
-    // Those that are missing first, should there be more than the status can hold.
+    // Missing gateways sort first, so that they survive the truncation.
     entries.sort_by_key(|entry| {
         let is_present = entry.missing_since.is_none();
         (is_present, entry.gateway.clone(), entry.log.clone())

@@ -60,17 +60,18 @@ pub(crate) async fn run(
     while let Some(current) = permit {
         run_until_no_panic(&guard, current.claimed()).await;
         forget_holds(&guard);
-        // The slot is free, or the next permit's, before this one is dropped and its bucket counts as idle.
+        // The slot is freed or handed on first: dropping `current` may mark the bucket as idle.
         permit = guard.finish_or_restart();
     }
 }
 
+/// Runs the Ingestor's queue to its end. After a panic, backs off the Ingestor's writes and starts a new queue.
 async fn run_until_no_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
     let QueueGuard { shared, uid, .. } = guard;
     loop {
         let wake_up = Arc::clone(&guard.wake_up);
         let queue = Queue::new(shared, claimed, uid, wake_up);
-        // Nothing of the queue is used again; what it shares is behind locks that outlive a panic.
+        // This is unwind-safe: the queue is discarded, and the locks on its shared state don't poison.
         if AssertUnwindSafe(queue.run()).catch_unwind().await.is_ok() {
             return;
         }

@@ -83,7 +83,8 @@ fn kib(limit: FetchLimit) -> u32 {
     u32::try_from(limit.bytes.div_ceil(1_024)).unwrap_or(u32::MAX)
 }
 
-/// Fetches events from the journal and works out what becomes of them. Waits for free memory unless `memory` has it.
+/// Fetches events from the journal, and decides which Observations each becomes. Waits for a memory reservation unless
+/// `memory` is one. Stops early at a memory limit, or at an event whose spec or namespace can't be read.
 pub(super) async fn fetch(
     shared: Arc<Shared>,
     claimed: Arc<ClaimedBucket>,
@@ -136,7 +137,7 @@ pub(super) async fn fetch(
                 break;
             }
         }
-        // The name of an Observation follows from the event's id with the strategy `event`.
+        // With the strategy `event`, a copy in another gateway gets the same Observation name, so it needs no tracking.
         let dedups_by_name = decider.compiled.spec().dedup.strategy == Strategy::Event;
         let decided = Decided {
             size: decision.size(),
@@ -148,7 +149,7 @@ pub(super) async fn fetch(
         items += decided.decision.items.len();
         size += decided.size;
         fetched.decided.push(decided);
-        // The rest is read again when this is written: a small body may explode into much.
+        // A small body may explode into many items, so the limits apply here. The rest is fetched again later.
         if items >= MAX_ITEMS / 2
             || size >= MAX_BYTES / 2
             || !grow_reservation(&mut fetched.memory, size, &claimed)
@@ -204,7 +205,8 @@ fn grow_reservation(
     reserved.map(|more| memory.merge(more)).is_ok()
 }
 
-/// Returns the compiled spec under which an event was accepted. Reads it from the journal unless it is cached.
+/// Returns the compiled spec under which an event was accepted, from the cache or else from the journal. The outer
+/// error is a failed call to the journal; the inner one is a spec that is missing or doesn't compile.
 async fn decider(
     shared: &Shared,
     claimed: &ClaimedBucket,

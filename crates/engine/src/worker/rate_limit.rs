@@ -26,7 +26,8 @@ impl Queue {
     }
 }
 
-/// Asks the API server for the `maxPerMinute` of an Ingestor that this core's watch hasn't reported yet.
+/// Reads `maxPerMinute` from the API server for an Ingestor that the watch hasn't delivered yet. The gateway's spec
+/// maps the UID to a name. Returns `None` if there is no limit or any step fails.
 async fn fetch_rate_limit(
     shared: &Shared,
     claimed: &ClaimedBucket,

@@ -18,7 +18,8 @@ pub(super) enum Tenant {
     Unknown(Trouble),
 }
 
-/// Checks the namespace of an event. Asks the API server only if the watch doesn't confirm its UID.
+/// Checks that an event's namespace (`home`) still has the UID that it had when the event was accepted. Asks the API
+/// server only if the watch doesn't confirm the UID.
 pub(super) async fn check_tenant(shared: &Shared, home: &Home) -> Tenant {
     let (name, recorded) = (&*home.namespace, &*home.uid);
     if shared.namespaces.is(name, recorded) {
@@ -45,7 +46,7 @@ pub(super) async fn check_tenant(shared: &Shared, home: &Home) -> Tenant {
     }
 }
 
-/// Writes a batch, if its namespace is still the one for which the events were accepted, and has room for more.
+/// Writes a batch, unless its namespace was deleted or replaced (dead letters), or is over its share of Observations.
 pub(super) async fn write(shared: &Shared, writer: &Writer, batch: &Batch) -> Written {
     let Some(first) = batch.items.first() else {
         return Written::default();

@@ -18,8 +18,8 @@ const LONG_WAIT: Duration = Duration::from_millis(1_500);
 const LONG_HELD_WAIT: Duration = Duration::from_millis(250);
 
 impl Queue {
-    /// Handles the notice that there are new events, or that the Ingestor's writes work again after failures. Ends
-    /// this task's wait, unless all writes of the Ingestor have to wait.
+    /// Handles a wake-up: there are new events, or the Ingestor's writes have recovered in another journal's queue. A
+    /// recovery ends all delays. A queue that is parked for a time resumes if it may write now.
     pub(super) fn on_more_events(&mut self) {
         self.is_caught_up = false;
         let now = self.shared.clock.instant();
@@ -56,10 +56,11 @@ impl Queue {
             || self.fetching.is_some()
     }
 
-    /// Returns whether this task may end: no events are left, or the bucket's next owner has to process them.
+    /// Returns whether this queue's task may end: no events are left, or it is draining and can do no more. An idle
+    /// queue also unregisters itself here, and the last one of a deleted Ingestor removes its account.
     pub(super) fn may_end(&mut self) -> bool {
         if self.is_draining() && !self.shared.is_gate_open() {
-            // The gate is shut. What can't be started isn't waited for; what is under way is.
+            // No write or commit may begin, so only those in flight are awaited.
             return self.writing.is_empty() && self.committing.is_none();
         }
         if self.is_busy() || self.acquiring.is_some() {
@@ -84,11 +85,12 @@ impl Queue {
             return true;
         }
         self.is_caught_up = false;
-        // Records came at this very moment: around again, without waiting for a second notice.
+        // New events were announced just now. The queue wakes itself to fetch them.
         self.wake_up.notify_one();
         false
     }
 
+    /// Returns when the queue's earliest timer expires. A parked queue waits only for the end of its parking.
     pub(super) fn next_wake(&self) -> Option<Instant> {
         if let Some(parked) = self.parked {
             return parked.until;
@@ -102,8 +104,8 @@ impl Queue {
         times.into_iter().flatten().min()
     }
 
-    /// Gives back the queue's memory reservation if all its events wait after failed writes, so that it can read events
-    /// for other Observations. Returns false if it keeps too many events for that, or too many queues do so.
+    /// Swaps the queue's memory reservation for one of the few permits to keep events outside the budget, so that it
+    /// can wait for a new fetch. Returns false if the queue has work to do, keeps too much, or no permit is free.
     pub(super) fn try_release_memory(&mut self, now: Instant) -> bool {
         if self.is_busy() || self.window.has_ready(now) {
             return false;
@@ -125,7 +127,7 @@ impl Queue {
         self.unbudgeted_permit.is_some()
     }
 
-    /// Drops all events of this task from memory if none can be written soon. The journal delivers them again.
+    /// Parks the queue if it is paused or can't write soon: drops its events from memory, to fetch them again later.
     pub(super) fn park_if_idle(&mut self, now: Instant) {
         if self.is_busy() || self.parked.is_some() || self.is_draining() {
             return;
@@ -138,7 +140,7 @@ impl Queue {
         let long_wait = if is_held { LONG_HELD_WAIT } else { LONG_WAIT };
         let wake_at = self.next_wake();
         let is_long_wait = wake_at.is_some_and(|at| at > now + long_wait);
-        // Records are kept only while nobody waits for the room that they take.
+        // A small window with skipped events is kept, to avoid reading them all again, unless memory is short.
         let is_memory_short = self.claimed.log.memory_budget.available_permits() == 0;
         let is_small = self.window.bytes() <= MAX_KEPT_BYTES;
         let keeps_records = self.window.passed_over() > 0 && is_small && !is_memory_short;

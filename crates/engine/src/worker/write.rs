@@ -14,6 +14,8 @@ use base::Position;
 use pacing::{account::Account, hold::Failed, pace::Permission};
 
 impl Queue {
+    /// Starts as many writes as are allowed now. Each needs a permit of the limiter; without one, this requests it and
+    /// returns. While all writes of the Ingestor are held after failures, the permit is for a trial write (probe).
     pub(super) fn start_writes(&mut self, now: Instant) {
         self.paced_until = None;
         let account = Arc::clone(&self.account);
@@ -45,7 +47,7 @@ impl Queue {
             let (shared, in_flight) = (Arc::clone(&self.shared), account.begin_write());
             let write = async move {
                 let writer = if permit.is_probe() {
-                    // A probe shows one Ingestor's troubles, which are known, so the limiter's width stays.
+                    // A failed probe says nothing new about the API server, so it must not lower the concurrency limit.
                     &shared.writer.probing()
                 } else {
                     &shared.writer
@@ -62,16 +64,14 @@ impl Queue {
     /// Returns whether a write may begin now: an Observation is ready, the write gate is open, and the holds,
     /// `maxPerMinute` and the writes of other Ingestors leave room.
     fn may_write(&mut self, now: Instant, account: &Account) -> bool {
-        // A queue isn't told when a write in another log ends, so it must not wait for one: its
-        // first write is always allowed.
+        // A queue's first write ignores the writes of the Ingestor's other queues, since their end wouldn't wake it.
         let in_flight = if self.writing.is_empty() {
             0
         } else {
             account.writes_in_flight()
         };
         let ledger = account.lock();
-        // This is always called, and first: it wakes the names whose time has come. One that isn't
-        // woken would wake this queue again and again.
+        // `has_ready` must come first: it clears expired delays, which would otherwise wake this queue in a loop.
         let is_blocked = !self.window.has_ready(now)
             || self.phase == Phase::Closing
             || !self.shared.is_gate_open()
@@ -91,6 +91,8 @@ impl Queue {
         }
     }
 
+    /// Applies a write's result: ends or begins holds, and records the items' outcomes. After a successful write of an
+    /// aggregate, its next write is delayed to collect more events.
     pub(super) fn on_written(&mut self, batch: Batch, written: Written) {
         let now = self.shared.clock.instant();
         let is_aggregate = batch.items.first().is_some_and(Work::is_aggregate);
@@ -110,7 +112,8 @@ impl Queue {
         self.window.finished(batch, written.ends, until);
     }
 
-    /// Ends the holds that a successful write of this Observation disproves, and has its skipped events read again.
+    /// Clears the holds (backoffs) of an Observation and its Ingestor after a successful write. If events for that
+    /// Observation were skipped meanwhile, rewinds the cursor to fetch them again.
     fn on_name_written(&mut self, name: &str) {
         let mut ledger = self.account.lock();
         let has_recovered = ledger.holds.succeeded(name);
@@ -123,20 +126,21 @@ impl Queue {
             self.shared.slots.wake_others(&self.uid, log);
         }
         if let Some(first_skipped) = self.window.let_in(name) {
-            // A fetch that is under way began behind the records that were skipped.
+            // A fetch in flight began after the skipped events, so it is dropped.
             self.fetching = None;
             self.cursor = first_skipped.0.checked_sub(1).map(Position);
             self.is_caught_up = false;
         }
     }
 
-    /// Ends the wait of Observations that only gather items, if no more can join: their batch or the window is full.
+    /// Ends the delay of aggregates that wait to collect more items, once their batch or the window is full.
     pub(super) fn wake_gathered(&mut self) {
         let is_window_full = is_full(&self.window);
         self.window
             .wake_gathered(|waiting| is_window_full || waiting >= BATCH_ITEMS);
     }
 
+    /// Backs off the writes of the Observation `name` after a failure, or by `trouble.scope` all of the Ingestor's.
     pub(super) fn hold_writes(&self, name: &str, trouble: &Trouble) {
         let now = self.shared.clock.instant();
         let jitter = self.shared.jitter();

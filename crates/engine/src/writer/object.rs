@@ -29,8 +29,8 @@ pub(super) fn to_create(work: &Work, spec: ObservationSpec) -> Bytes {
     to_json(&object)
 }
 
-/// Returns the event with a new id, and so a new Observation name, since another event has used its id. `None`: the
-/// sender has chosen or signed the id itself, so it is the sender's mistake to use it for two bodies.
+/// Returns the item under a new event id and Observation name, for an id that was used with another payload. Returns
+/// `None` if the sender has chosen or signed the id: reusing it is then the sender's mistake.
 pub(super) fn with_own_id(work: &Work) -> Option<Work> {
     let item = &work.item;
     let event_id = item.annotations.get(EVENT_ID)?;
@@ -52,7 +52,7 @@ pub(super) fn with_own_id(work: &Work) -> Option<Work> {
     })
 }
 
-/// Returns the item with the name of the Observation that follows another one: see [`names::after`].
+/// Returns the item renamed to the successor of the Observation `previous_uid`, for an alert's next transition.
 pub(super) fn with_next_name(work: &Work, previous_uid: &str) -> Option<Work> {
     let item = Item {
         name: names::after(&naming_identity(&work.item)?, previous_uid),
@@ -64,7 +64,7 @@ pub(super) fn with_next_name(work: &Work, previous_uid: &str) -> Option<Work> {
     })
 }
 
-/// Returns the Ingestor of an event, as far as names of Observations follow from it.
+/// Rebuilds from an item the parts of its Ingestor's identity that Observation names depend on: UID and name prefix.
 fn naming_identity(item: &Item) -> Option<Identity> {
     Some(Identity {
         uid: item.annotations.get(INGESTOR_UID)?.clone(),
@@ -74,19 +74,19 @@ fn naming_identity(item: &Item) -> Option<Identity> {
     })
 }
 
-/// Returns an existing Observation after these events were added to its count.
+/// Adds `items` to an aggregated Observation's count, and returns the object as JSON for an update.
 pub(super) fn with_sum<'a>(
     mut object: Observation,
     items: impl Iterator<Item = (ItemId, &'a ObservationSpec)>,
 ) -> Bytes {
     object.spec = aggregate::add(object.spec, items);
-    // The server keeps what we leave out here, and it may be longer than the object.
+    // The API server keeps `managedFields` if an update omits them, and they may be larger than the rest.
     object.metadata.managed_fields = None;
     to_json(&object)
 }
 
-/// Returns a plain Observation to try after the one of `work` was refused: it has every field, none with a strange
-/// value, and the same namespace and labels. If it is refused too, the event isn't the reason.
+/// Returns the name and JSON of a harmless Observation, for a dry run after that of `work` was refused. It has the same
+/// namespace and labels, and ordinary values. If it is refused too, the event isn't the cause.
 pub(super) fn plain_probe(work: &Work) -> (String, Bytes) {
     let epoch_time = Time(Timestamp::UNIX_EPOCH);
     let spec = ObservationSpec {

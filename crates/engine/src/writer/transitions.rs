@@ -19,13 +19,16 @@ use crate::{
 const MAX_TRANSITIONS: usize = 101;
 
 impl Writer {
-    /// Creates the Observation of an event that changes whether something has ended.
+    /// Writes an event that begins or ends an alert. The alert's Observations in one window form a chain, each named
+    /// after the UID of the one before. This walks the chain, and appends the event if it is newer and changes `ended`.
+    /// Otherwise the event is a duplicate.
     pub(super) async fn write_transition(&self, event: &Work) -> Result<ItemEnd, Failure> {
         let mut work = event.clone();
         let mut is_transition = true;
         for _ in 0..MAX_TRANSITIONS {
             if is_transition {
                 match self.create(&work, work.item.spec.clone()).await {
+                    // The name is taken.
                     Err(failure) if verdict(&failure) == Verdict::Look => {}
                     created => return created.map(|_| ItemEnd::Observed),
                 }
@@ -33,6 +36,7 @@ impl Writer {
             let (namespace, name) = (&*work.home.namespace, work.item.name.as_str());
             let read = self.observations.look(namespace, name);
             let stored = match self.call(Verb::Get, read).await {
+                // The chain ends here, in the state that the event reports.
                 Err(failure) if !is_transition && verdict(&failure) == Verdict::BeginAnew => break,
                 read => read?,
             };
@@ -44,7 +48,7 @@ impl Writer {
             let received_at = annotations.get(RECEIVED_AT);
             let received_at = received_at.and_then(|at| parse_time(at));
             let is_older = received_at.is_some_and(|at| at < work.accepted_at);
-            // Another gateway may bring an event that this transition has overtaken.
+            // A late event from another gateway must not undo a newer transition.
             if is_transition && !is_older {
                 break;
             }
