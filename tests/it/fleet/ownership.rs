@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
-use kube::Api;
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::{Api, ResourceExt as _};
 use zen_fabric::{api::ShardMap, coordination::port::Input, journal::Epoch};
 
 use super::world::Fleet;
-use crate::common::api::ApiExt as _;
+use crate::common::{api::ApiExt as _, eventually};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_replica_is_replaced() {
@@ -128,5 +129,24 @@ async fn lost_map_is_rebuilt_above_stored_epochs() {
     assert!(took < Duration::from_secs(15), "{took:?}");
     fleet.until_settled().await;
     assert_eq!(fleet.log.open_gates(), 3);
+    fleet.log.check(&[]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleted_leader_lease_moves_nothing() {
+    let mut fleet = Fleet::new("leases").await;
+    fleet.start_all(3).await;
+    let holders = || Vec::from_iter(fleet.log.owners().into_values().map(|(holder, _)| holder));
+    let holders_before = holders();
+    let leases: Api<Lease> = Api::namespaced(fleet.api.client(), "default");
+    let deleted_uid = leases.get("leases-leader").await.unwrap().uid();
+    leases.delete_named("leases-leader").await;
+    eventually("the leader Lease is taken again", async || {
+        let lease = leases.get_opt("leases-leader").await.unwrap();
+        lease.is_some_and(|lease| lease.uid() != deleted_uid)
+    })
+    .await;
+    fleet.until_settled().await;
+    assert_eq!(holders(), holders_before);
     fleet.log.check(&[]);
 }

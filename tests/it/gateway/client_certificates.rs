@@ -9,7 +9,7 @@ use super::{
     tls::{Identity, Tls},
     world::{BODY, GITHUB, SECRET, World, exchange, loopback, request, sign},
 };
-use crate::common::tls::ClientCa;
+use crate::common::{eventually, tls::ClientCa};
 
 const PATH: &str = "/hooks/team/mutual";
 
@@ -44,7 +44,8 @@ async fn certificate_opens_only_its_endpoint() {
     assert_eq!(sends(None).await, 401);
     let other_name = authority.issue("b.example.test");
     assert_eq!(sends(Some(&other_name)).await, 401);
-    let foreign = ClientCa::new().issue("a.example.test");
+    let next_authority = ClientCa::new();
+    let foreign = next_authority.issue("a.example.test");
     assert_eq!(sends(Some(&foreign)).await, 401);
 
     // Nobody else needs a certificate, and one opens nothing else.
@@ -53,6 +54,12 @@ async fn certificate_opens_only_its_endpoint() {
     assert_eq!(send(&world, &tls, None, GITHUB, &signed).await, 202);
     let other = send(&world, &tls, Some(&identity), GITHUB, &[]).await;
     assert_eq!(other, 401);
+
+    // A gateway caches accepted certificates. The cache must not outlive their authority.
+    world.secret("ca", &[("ca.crt", &next_authority.pem)]).await;
+    let is_rejected = async || sends(Some(&identity)).await == 401;
+    eventually("the old authority is gone", is_rejected).await;
+    assert_eq!(sends(Some(&foreign)).await, 202);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -204,7 +204,13 @@ async fn handshakes_leave_no_event() {
     // Where nobody asked for it, a question is a request like any other.
     world.github().await;
     world.raw(&challenge(GITHUB)).await.is_problem(405);
-    assert_eq!(world.counter("gateway_requests_total", "handshake"), 1);
+    // This one is a POST, and is answered before the checks of media type and signature.
+    let path = serve_handshake(&world, "microsoftGraph", github()["auth"][0].clone()).await;
+    let path = format!("{path}?validationToken=Validation%3A+a");
+    let text = [("Content-Type", "text/plain")];
+    let answer = world.raw(&request("POST", &path, &text, b"")).await;
+    assert_eq!((answer.status, &*answer.text()), (200, "Validation: a"));
+    assert_eq!(world.counter("gateway_requests_total", "handshake"), 2);
     assert_eq!(world.counter("gateway_requests_total", "accepted"), 0);
 }
 
