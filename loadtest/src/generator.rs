@@ -335,16 +335,4 @@ fn due_at(number: u64, per_second: u32) -> Duration {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn schedule_is_due_when_it_says() {
-        for per_second in [1, 3, 200, 15_000] {
-            for number in [0, 1, 2, 999, 1_000_000] {
-                let at = due_at(number, per_second);
-                assert!(due_by(at, per_second) > number, "{number} at {per_second}");
-            }
-        }
-    }
-}
+mod tests;

@@ -55,9 +55,11 @@ fn to_file(crd: &CustomResourceDefinition) -> Result<CrdFile, serde_saphyr::ser:
 /// back is returned unchanged; a test shows that this never happens.
 fn without_unknown_keywords(crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let tidied = serde_json::to_value(&crd).and_then(|mut value| {
-        // Each kind has one version.
-        if let Some(schema) = value.pointer_mut("/spec/versions/0/schema/openAPIV3Schema") {
-            remove_unsupported(schema);
+        for version in 0..crd.spec.versions.len() {
+            let pointer = format!("/spec/versions/{version}/schema/openAPIV3Schema");
+            if let Some(schema) = value.pointer_mut(&pointer) {
+                remove_unsupported(schema);
+            }
         }
         serde_json::from_value(value)
     });

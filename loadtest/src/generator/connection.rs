@@ -50,7 +50,7 @@ impl Connection {
 }
 
 /// Parses an HTTP/1.1 answer with `Content-Length`. Returns `None` as long as it isn't whole.
-fn parse(bytes: &[u8]) -> Option<(u16, bool)> {
+pub(super) fn parse(bytes: &[u8]) -> Option<(u16, bool)> {
     let end = bytes.windows(4).position(|it| it == b"\r\n\r\n")?;
     let head = std::str::from_utf8(bytes.get(..end)?).ok()?;
     let head = head.to_ascii_lowercase();
