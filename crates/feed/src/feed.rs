@@ -261,7 +261,7 @@ impl Feed {
         }
     }
 
-    /// Processes the answer to [`Ask::GetVersion`]: the API server's current `resourceVersion`.
+    /// Processes the answer to [`Ask::Look`]: the API server's current `resourceVersion`.
     pub fn on_current_version(&mut self, now: Now, version: Version) {
         self.has_answered = true;
         self.server_version = version;
