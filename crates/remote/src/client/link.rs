@@ -88,7 +88,10 @@ impl RemoteSubscription {
         });
         let result = attempt_result.wait_for(Option::is_some).await;
         let result = result.map_err(|_gone| stopped_error())?.clone();
-        result.transpose().map(|_| subscription)
+        if let Some(Err(error)) = result {
+            return Err(error);
+        }
+        Ok(subscription)
     }
 }
 
@@ -112,11 +115,12 @@ impl Inner {
             let error = unreachable(&reason);
             debug!(log = %self.shared.log, %error, "a subscription's connection ended");
             self.disconnect(&error);
-            first_attempt.send_if_modified(|first| {
-                let is_first = first.is_none();
-                first.get_or_insert(Err(error));
-                is_first
-            });
+            let has_never_opened = first_attempt.borrow().is_none();
+            if has_never_opened {
+                // The caller gets this error instead of a subscription, so nobody needs a retry.
+                first_attempt.send_replace(Some(Err(error)));
+                return;
+            }
             pause.await;
         }
     }
