@@ -69,13 +69,10 @@ struct Peak {
     stats: Stats,
 }
 
-fn measure_disk(dir: &Path, journal: &Wal, options: &Options, peak: &mut Option<Peak>) {
-    // Take the higher value of before and after, because what a commit frees in between is trimmed
-    // only in the next round.
-    let stats = journal.stats();
+/// Compares the files with their bound for these `stats`, and records the result if it is the worst so far.
+fn measure_disk(dir: &Path, stats: Stats, options: &Options, peak: &mut Option<Peak>) {
     let disk = disk_bytes(dir);
-    let live = stats.live_bytes.max(journal.stats().live_bytes);
-    let bound = 2 * live + 2 * options.segment_bytes;
+    let bound = 2 * stats.live_bytes + 2 * options.segment_bytes;
     let excess = i64::try_from(disk).unwrap() - i64::try_from(bound).unwrap();
     if peak.as_ref().is_none_or(|peak| excess > peak.excess) {
         *peak = Some(Peak {
@@ -124,9 +121,11 @@ async fn paused_ingestor_keeps_only_its_records() {
             appended.unwrap();
         }
         paused_count += usize::try_from(BATCH / 10).unwrap();
-        measure_disk(dir.path(), &journal, &options, &mut peak);
+        measure_disk(dir.path(), journal.stats(), &options, &mut peak);
+        // A commit is answered before the space that it frees is trimmed, so the earlier bound still applies.
+        let before_commit = journal.stats();
         process_all(&subscription, &busy).await;
-        measure_disk(dir.path(), &journal, &options, &mut peak);
+        measure_disk(dir.path(), before_commit, &options, &mut peak);
     }
     let Peak {
         excess,
