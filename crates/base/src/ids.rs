@@ -42,7 +42,6 @@ impl fmt::Debug for LogId {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-/// Position of an event's record in a journal. It rises with every record, is never reused and stays below 2^52.
 pub struct Position(pub u64);
 
 /// Identifies an event's record by its journal and its position there, however often it is read.
@@ -102,7 +101,6 @@ pub struct Epoch(pub u64);
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-/// A shard of the work: one of [`BUCKETS`] contiguous ranges of the FNV-1a hashes of Ingestor UIDs (KEP-5866).
 pub struct Bucket(pub u16);
 
 /// Number of buckets. It never changes: all gateways, cores and stored journals must agree on it.

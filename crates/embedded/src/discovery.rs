@@ -95,9 +95,12 @@ fn group_document(name: &str, versions: &[&str]) -> Value {
 }
 
 fn verbs(kind: &Kind) -> Vec<&'static str> {
-    let all = "create delete deletecollection get list patch update watch".split(' ');
-    all.filter(|verb| !(kind.is(BuiltIn::Namespace) && *verb == "deletecollection"))
-        .collect()
+    let mut verbs = vec!["create", "delete"];
+    if !kind.is(BuiltIn::Namespace) {
+        verbs.push("deletecollection");
+    }
+    verbs.extend(["get", "list", "patch", "update", "watch"]);
+    verbs
 }
 
 /// Adds the short names and categories of a kind to its entry in a discovery document.

@@ -39,6 +39,25 @@ async fn general_refusal_holds_ingestor() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn invalid_object_is_dead_letter() {
+    let (mut rig, uid, spec) = Rig::with_ingestor(json!({})).await;
+    // Only the first create is refused. The second is the dry run of the plain object.
+    let create = observations(Verb::Create);
+    rig.faults().plan(1, create, Fault::Invalid);
+    let _engine = rig.engine().await;
+    for id in ["e1", "e2"] {
+        rig.push(&uid, spec, id).await;
+        rig.finished(&uid).await;
+    }
+    let tally = rig.journal.tally(&uid);
+    assert_eq!((tally.dead_lettered, tally.observed), (1, 1));
+    let dead = rig.journal.letters(None, 1).await.remove(0);
+    assert_eq!((&*dead.event_id, &*dead.letter.reason), ("e1", "Refused"));
+    assert_eq!(rig.observations().await.len(), 1, "a dry run makes nothing");
+    rig.close().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_bad_item_is_dead_letter() {
     let (mut rig, uid, spec) = Rig::with_ingestor(counting()).await;
     let down = json!({ "kind": "down" });

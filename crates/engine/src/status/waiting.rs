@@ -148,6 +148,11 @@ mod tests {
     }
 
     #[test]
+    fn empty_gateway_is_not_missed() {
+        assert_eq!(waiting(&[backlog(1, 0, MISSING)], &[], MISSING, NOW), []);
+    }
+
+    #[test]
     fn new_core_misses_no_gateway_yet() {
         let stored = waiting(&[backlog(1, 7, NONE)], &[], MISSING, NOW);
         assert_eq!(waiting(&[], &stored, MISSING / 2, NOW), stored);

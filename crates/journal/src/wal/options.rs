@@ -26,7 +26,7 @@ pub struct Options {
     pub record_bytes: usize,
     /// Maximum number of idempotency keys that the journal remembers. Each takes about 110 bytes of memory.
     pub keys: usize,
-    /// A quarter of all keys, so that one Ingestor can't push out the keys of all others.
+    /// Maximum number of idempotency keys of one Ingestor. A quarter of all, so that it can't push out the others.
     pub keys_per_ingestor: usize,
     /// Maximum size of all dead letters on disk, in bytes.
     pub letter_bytes: u64,

@@ -329,12 +329,15 @@ impl Session<'_> {
 
     /// Sends the answer to a call, or why it failed. A journal that closes ends the session instead.
     async fn answer(&self, call: u64, answer: Answer) -> Result<(), Status> {
-        let message = answer.or_else(|error| {
-            let closing = to_status(&error);
-            let why = Some(codec::from_error(error).ok_or(closing)?);
-            Ok::<_, Status>(GatewayMessage::Failed(pb::Failed { call, why }))
-        });
-        self.send(message?).await
+        let message = match answer {
+            Ok(message) => message,
+            Err(error) => {
+                let closing = to_status(&error);
+                let why = Some(codec::from_error(error).ok_or(closing)?);
+                GatewayMessage::Failed(pb::Failed { call, why })
+            }
+        };
+        self.send(message).await
     }
 
     async fn fetch(&self, fetch: pb::Fetch) -> Result<(), Status> {
