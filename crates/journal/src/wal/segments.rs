@@ -105,7 +105,7 @@ impl Engine {
         let is_emptied = self.options.has_mutant(Mutant::KeepHeaderAfterFailedSync)
             || file.truncate(0).and_then(|()| file.sync()).is_ok();
         #[cfg(not(feature = "testing"))]
-        let emptied = file.truncate(0).and_then(|()| file.sync()).is_ok();
+        let is_emptied = file.truncate(0).and_then(|()| file.sync()).is_ok();
         if !is_emptied && let (Some(active), Some(end)) = (io.active.clone(), previous) {
             warn!(
                 segment = active.id,
