@@ -97,9 +97,12 @@ fn group_document(name: &str, versions: &[&str]) -> Value {
 
 /// Returns the verbs that a kind supports: all of them, except that namespaces have no `deletecollection`.
 fn verbs(kind: &Kind) -> Vec<&'static str> {
-    let all = "create delete deletecollection get list patch update watch".split(' ');
-    all.filter(|verb| !(kind.is(BuiltIn::Namespace) && *verb == "deletecollection"))
-        .collect()
+    let mut verbs = vec!["create", "delete"];
+    if !kind.is(BuiltIn::Namespace) {
+        verbs.push("deletecollection");
+    }
+    verbs.extend(["get", "list", "patch", "update", "watch"]);
+    verbs
 }
 
 /// Adds the short names and categories of a kind to its entry in a discovery document.
