@@ -32,12 +32,12 @@
 //! | you want to | do this |
 //! |---|---|
 //! | start | Give [`feed::Feed::new`] the progress that you have stored, or `Progress::default()`. `Initial::Emit` also gives the objects that exist |
-//! | know that the list is read | `feed.standing()` is `FeedState::Follows` |
+//! | know that the list is read | `feed.state()` is `FeedState::Follows` |
 //! | handle changes | [`Informer::batch`] gives objects in the order of their changes. An object may come again after a restart, so a handler must bear repetitions |
 //! | try again | Call [`Informer::again`] instead of [`Informer::done`]. The same changes come again after a wait, which doubles |
 //! | bound the queue | There is nothing to do. The informer reads on when there is room |
 //! | stop | Drop the informer. Waiting in `batch` may be cancelled |
-//! | have metrics | `feed.standing()` says what is wrong, and `feed.progress()` counts what may have been missed |
+//! | have metrics | `feed.state()` says what is wrong, and `feed.progress()` counts what may have been missed |
 //!
 //! With `batch` alone an informer does one thing at a time. [`Informer::ask`], [`Informer::next`] and
 //! [`Informer::take`] are the steps of `batch`, for a loop that also waits for other things.

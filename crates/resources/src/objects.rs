@@ -36,7 +36,7 @@ pub struct Objects {
 /// Answer of an API server to an [`Ask`].
 #[derive(Debug)]
 pub enum Answer {
-    /// Answer to `Ask::Look`: the current `resourceVersion` of the objects that are read.
+    /// Answer to `Ask::GetVersion`: the current `resourceVersion` of the objects that are read.
     Looked(Version),
     /// A page of a list, and its length in bytes.
     Listed(Page, usize),
