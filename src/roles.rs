@@ -31,7 +31,7 @@ use tokio::net::TcpListener;
 use ::base::tasks::Tasks;
 
 pub use error::Error;
-pub use retirement::forget as unretire;
+pub use retirement::remove_marker as unretire;
 
 /// Returns the paths of this process's CA, certificate and key for mutual TLS with other gateways and cores. The
 /// configuration of a gateway or a core is refused without them, so the defaults are never used.
@@ -78,8 +78,8 @@ async fn listen(
         source,
     };
     let listener = TcpListener::bind(address).await.map_err(failed)?;
-    let bound = listener.local_addr()?;
-    Ok((listener, bound.to_string()))
+    let bound_address = listener.local_addr()?;
+    Ok((listener, bound_address.to_string()))
 }
 
 /// Removes a file, and returns whether it existed.

@@ -30,11 +30,11 @@ fn with_plain_help(command: Command) -> Command {
 fn strip_markdown(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
     for (number, part) in text.split('`').enumerate() {
-        let is_marked = number % 2 == 1;
+        let in_backticks = number % 2 == 1;
         let is_word = part.chars().all(|c| c.is_alphanumeric() || c == '_');
         let is_name = is_word && part.chars().any(char::is_uppercase);
-        let mark = if is_marked && !is_name { "`" } else { "" };
-        plain.extend([mark, part, mark]);
+        let backtick = if in_backticks && !is_name { "`" } else { "" };
+        plain.extend([backtick, part, backtick]);
     }
     let mut parts = plain.split("<http");
     let mut plain = parts.next().unwrap_or_default().to_owned();

@@ -83,11 +83,11 @@ fn journal_dir(data_dir: PathBuf, environment: &Environment) -> PathBuf {
 
 /// Completes `zen-fabric retire --undo` after the gateway's `answer`, and returns the message for the user. If the
 /// gateway is unreachable and `journal_path` is known, this removes the file there that marks it as retired.
-fn undo_message(
+fn finish_undo(
     answer: Result<Retirement, process::Error>,
-    journal: Option<PathBuf>,
+    journal_path: Option<PathBuf>,
 ) -> Result<&'static str, Failure> {
-    match (answer, journal) {
+    match (answer, journal_path) {
         (Ok(retirement), _) if retirement.retired => {
             Ok("the gateway restarts, and then accepts events again")
         }
@@ -114,7 +114,7 @@ pub(super) async fn run(
         // The marker file may be removed only without `--admin-url`: then no answer means that the gateway is down.
         let is_local = args.admin_url.is_none();
         let dir = is_local.then(|| journal_dir(data_dir, environment));
-        writeln!(streams.out, "{}", undo_message(answer, dir)?)?;
+        writeln!(streams.out, "{}", finish_undo(answer, dir)?)?;
         return Ok(Exit::Success);
     }
     let mut retirement = client.retire(args.end).await.map_err(user_error)?;
@@ -124,7 +124,7 @@ pub(super) async fn run(
         "the gateway will accept no more events once load balancers have noticed"
     };
     writeln!(streams.out, "{state}; {} events wait", retirement.waiting)?;
-    let waiting = async {
+    let polling = async {
         let mut reported_at = SystemClock.instant();
         while !retirement.retired || retirement.waiting > 0 {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -138,7 +138,7 @@ pub(super) async fn run(
         Ok::<_, Failure>(())
     };
     let waited = args.timeout;
-    let emptied = tokio::time::timeout(waited, waiting).await;
+    let emptied = tokio::time::timeout(waited, polling).await;
     match (emptied, retirement.waiting) {
         (Ok(outcome), _) => outcome?,
         (Err(_), 0) => return Err(Error::StillAccepting { waited }.into()),

@@ -71,9 +71,9 @@ impl Base {
             registry: exported,
         });
         let routes = Late::default();
-        let contract = admin::contract(format!("{:#}\n", manifests::openapi::document()));
-        let open = probes.merge(contract);
-        server.serve(open.merge(routes.routes()), &tasks);
+        let openapi = admin::contract(format!("{:#}\n", manifests::openapi::document()));
+        let public = probes.merge(openapi);
+        server.serve(public.merge(routes.routes()), &tasks);
         let fleet_clock = Arc::new(FleetClock::new(Arc::new(SystemClock)));
         Ok(Self {
             clock: Arc::<FleetClock>::clone(&fleet_clock),
@@ -102,24 +102,24 @@ impl Base {
         let (mut waited, mut warn_after) = (Duration::ZERO, FIRST_WARNING_AFTER);
         let mut last_logged = None;
         loop {
-            let waiting = self.readiness.waiting();
-            let Some((gate, why)) = waiting.first() else {
+            let shut_gates = self.readiness.waiting();
+            let Some((gate, why)) = shut_gates.first() else {
                 return;
             };
             tokio::time::sleep(POLL_INTERVAL).await;
             waited += POLL_INTERVAL;
             let has_changed = last_logged
                 .as_ref()
-                .is_some_and(|last_logged| *last_logged != waiting);
+                .is_some_and(|last_logged| *last_logged != shut_gates);
             if waited >= warn_after || (has_changed && waited >= FIRST_WARNING_AFTER) {
-                let more = waiting.len() - 1;
+                let more = shut_gates.len() - 1;
                 warn!(gate, why, more, "not ready yet");
                 if has_changed {
                     warn_after = FIRST_WARNING_AFTER;
                 }
                 warn_after = (warn_after * 2).min(MAX_WARNING_INTERVAL);
                 waited = Duration::ZERO;
-                last_logged = Some(waiting);
+                last_logged = Some(shut_gates);
             }
         }
     }

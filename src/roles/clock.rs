@@ -43,7 +43,7 @@ struct SkewMonitor {
 pub(super) async fn monitor_skew(config: &Config, base: &Base) -> Result<(), Error> {
     // The monitor has its own client, so that each sample can come over a new connection. An error is ignored here:
     // the parts that need the cluster report it.
-    let Ok((client, _)) = client::of(config.api.kubeconfig.as_deref()).await else {
+    let Ok((client, _)) = client::for_cluster(config.api.kubeconfig.as_deref()).await else {
         return Ok(());
     };
     let offset = IntGauge::new(
@@ -58,13 +58,17 @@ pub(super) async fn monitor_skew(config: &Config, base: &Base) -> Result<(), Err
         pod_name: pod_name(config),
         logged_seconds: 0,
     };
-    let first = tokio::time::timeout(FIRST_TIMEOUT, monitor.compare()).await;
-    let mut is_known = first.unwrap_or(false);
+    let first = tokio::time::timeout(FIRST_TIMEOUT, monitor.correct_clock()).await;
+    let mut has_answered = first.unwrap_or(false);
     spawn_until_stopped(&base.tasks, "clock", async move {
         loop {
-            let wait = if is_known { INTERVAL } else { RETRY_INTERVAL };
+            let wait = if has_answered {
+                INTERVAL
+            } else {
+                RETRY_INTERVAL
+            };
             tokio::time::sleep(wait).await;
-            is_known |= monitor.compare().await;
+            has_answered |= monitor.correct_clock().await;
         }
     });
     Ok(())
@@ -74,7 +78,7 @@ impl SkewMonitor {
     /// Measures how far this machine's clock is ahead of the API server's, and corrects the process's clock. The
     /// smallest of several samples counts, because one API server's own clock may be wrong. Returns whether any
     /// answered.
-    async fn compare(&mut self) -> bool {
+    async fn correct_clock(&mut self) -> bool {
         let mut smallest_ms: Option<i64> = None;
         for _ in 0..MAX_SAMPLES {
             let Some(reading) = date::ask(&self.client, &*self.clock).await else {

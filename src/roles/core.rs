@@ -53,7 +53,7 @@ async fn start(config: &Config, until_input_ends: bool) -> Result<Running, Error
     let base = Base::start(config, replica::GATES).await?;
     clock::monitor_skew(config, &base).await?;
     let token = base.write_token(config)?;
-    let (client, _) = client::of(config.api.kubeconfig.as_deref()).await?;
+    let (client, _) = client::for_cluster(config.api.kubeconfig.as_deref()).await?;
     let replica = Replica::start_standalone(config, &base, client).await?;
     base.routes.attach(replica.routes(token));
     Ok(Running {
@@ -88,11 +88,11 @@ async fn stdin_closed(stdin: Option<&pipe::Receiver>) {
 }
 
 impl process::Running for Running {
-    async fn broken(&self) -> Error {
+    async fn wait_for_failure(&self) -> Error {
         tokio::select! {
             biased;
-            task = self.base.tasks.broken() => Error::Panicked(task),
-            error = self.replica.broken() => error,
+            task = self.base.tasks.wait_for_panic() => Error::Panicked(task),
+            error = self.replica.wait_for_failure() => error,
             () = stdin_closed(self.stdin.as_ref()) => Error::Orphaned,
         }
     }

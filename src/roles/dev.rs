@@ -58,7 +58,7 @@ struct Running {
     region_address: Option<String>,
     cores: Cores,
     /// Receiver of the sample Destination, whose messages are printed on the terminal.
-    chat: Receiver,
+    chat_receiver: Receiver,
     /// Secret with which events to the sample Ingestor are signed. `None`: a user has deleted the sample, or
     /// changed its Secret.
     secret: Option<String>,
@@ -106,8 +106,8 @@ async fn start(loaded: &Loaded, gateway: gateway::Prepared) -> Result<Running, E
     gate.shut("waiting for the API server and its kinds");
     let api_tasks = Tasks::new();
     let api = ApiServer::start(config, &base.clock, &api_tasks).await?;
-    let chat = Receiver::start(&base.tasks).await?;
-    let secret = sample::seed(&api.client, &chat.url).await?;
+    let chat_receiver = Receiver::start(&base.tasks).await?;
+    let secret = sample::seed(&api.client, &chat_receiver.url).await?;
     sample::ensure_namespace(&api.client, &config.fleet.namespace).await?;
     gate.open();
     let regions = regions::open_dev(config, &base).await?;
@@ -127,26 +127,26 @@ async fn start(loaded: &Loaded, gateway: gateway::Prepared) -> Result<Running, E
         ingress,
         region_address,
         cores,
-        chat,
+        chat_receiver,
         secret,
         page_link,
     })
 }
 
 impl process::Running for Running {
-    async fn broken(&self) -> Error {
-        let api = self.api.broken();
+    async fn wait_for_failure(&self) -> Error {
+        let api_failed = self.api.failure_token();
         tokio::select! {
             biased;
-            task = self.base.tasks.broken() => Error::Panicked(task),
-            task = self.api_tasks.broken() => Error::Panicked(task),
-            error = self.ingress.broken() => error,
-            () = api.cancelled() => {
+            task = self.base.tasks.wait_for_panic() => Error::Panicked(task),
+            task = self.api_tasks.wait_for_panic() => Error::Panicked(task),
+            error = self.ingress.wait_for_failure() => error,
+            () = api_failed.cancelled() => {
                 let why = self.api.failure();
                 self.base.readiness.gate("api").shut(format!("its log failed: {why}"));
                 Error::ApiFailed(why)
             }
-            error = self.cores.broken() => error,
+            error = self.cores.wait_for_failure() => error,
         }
     }
 
@@ -154,7 +154,7 @@ impl process::Running for Running {
     /// Destination, and keeps the ready file current. Returns only on an error.
     async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error> {
         let mut ready = pin!(async {
-            tokio::join!(self.cores.ready(), self.base.wait_until_ready());
+            tokio::join!(self.cores.wait_until_ready(), self.base.wait_until_ready());
         });
         loop {
             tokio::select! {
@@ -168,7 +168,7 @@ impl process::Running for Running {
         loop {
             tokio::select! {
                 line = self.cores.next_message() => printer.line(&line),
-                message = self.chat.next_message() => printer.line(&message),
+                message = self.chat_receiver.next_message() => printer.line(&message),
                 () = self.cores.changed() => if let Err(error) = self.write_ready_file(config) {
                     // The process works on, whether or not the ready file can be written.
                     warn!(%error, "what became of a core can't be told");
@@ -181,10 +181,10 @@ impl process::Running for Running {
     /// events, the cores finish those that they process, the journal closes, and then the API. Each step must leave
     /// time for the later ones, so the journal is closed properly even if senders or the API server hang.
     async fn stop(self, draining: Draining, config: &Config, budget: &Budget) -> Result<(), Error> {
-        let notice = ingress::shutdown_notice(config, &draining);
+        let shutdown_delay = ingress::effective_shutdown_delay(config, &draining);
         let shutdown = async {
-            let deadline = config.gateway.drain_timeout;
-            self.ingress.drain(notice, deadline).await;
+            let timeout = config.gateway.drain_timeout;
+            self.ingress.drain(shutdown_delay, timeout).await;
             self.cores.stop(budget.half()).await;
             // `stop` logs tasks that don't end; they are cut off with the process.
             self.base.tasks.stop(budget.half()).await.ok();

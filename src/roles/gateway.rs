@@ -66,7 +66,7 @@ async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, E
     let token = base.write_token(config)?;
     let keeps_old_token = false;
     let page_token = Token::write_page(&config.data_dir, keeps_old_token)?;
-    let (client, _) = client::of(config.api.kubeconfig.as_deref()).await?;
+    let (client, _) = client::for_cluster(config.api.kubeconfig.as_deref()).await?;
     let gateway = if retirement::is_retired(&config.journal_dir()) {
         gateway.shut()
     } else {
@@ -81,10 +81,13 @@ async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, E
     let (region_address, region_routes) =
         regions::serve(config, regions, &ingress, client, &base).await?;
     let retirement = Arc::new(GatewayRetirement::new(config, &ingress, &base));
-    let status = admin::gateway::open(Arc::<GatewayRetirement>::clone(&retirement));
+    let status_routes = admin::gateway::open(Arc::<GatewayRetirement>::clone(&retirement));
     let retire = admin::retire::routes(Arc::<GatewayRetirement>::clone(&retirement), token.clone());
     let routes = ingress.routes(token, page_token, config, &base);
-    let routes = routes.merge(retire).merge(status).merge(region_routes);
+    let routes = routes
+        .merge(retire)
+        .merge(status_routes)
+        .merge(region_routes);
     base.routes.attach(routes);
     Ok(Running {
         base,
@@ -96,11 +99,11 @@ async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, E
 }
 
 impl process::Running for Running {
-    async fn broken(&self) -> Error {
+    async fn wait_for_failure(&self) -> Error {
         tokio::select! {
             biased;
-            task = self.base.tasks.broken() => Error::Panicked(task),
-            error = self.ingress.broken() => error,
+            task = self.base.tasks.wait_for_panic() => Error::Panicked(task),
+            error = self.ingress.wait_for_failure() => error,
         }
     }
 
@@ -127,14 +130,14 @@ impl process::Running for Running {
     /// they don't finish stay in the journal.
     async fn stop(self, draining: Draining, config: &Config, budget: &Budget) -> Result<(), Error> {
         // A retired gateway gets no requests, so it needn't wait for load balancers to notice its end.
-        let notice = if self.retirement.standing().retired {
+        let shutdown_delay = if self.retirement.standing().retired {
             Duration::ZERO
         } else {
-            ingress::shutdown_notice(config, &draining)
+            ingress::effective_shutdown_delay(config, &draining)
         };
         let shutdown = async {
-            let deadline = config.gateway.drain_timeout;
-            self.ingress.drain(notice, deadline).await;
+            let timeout = config.gateway.drain_timeout;
+            self.ingress.drain(shutdown_delay, timeout).await;
             // `stop` logs tasks that don't end; they are cut off with the process.
             self.base.tasks.stop(budget.half()).await.ok();
             self.ingress.close(budget.half()).await;

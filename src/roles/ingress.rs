@@ -40,7 +40,7 @@ pub(super) struct Ingress {
     pub(super) journal: Arc<Wal>,
     pub(super) gateway: gateway::Handle,
     /// Owner of each bucket, which the web page shows.
-    pub(super) fleet: Arc<page::Fleet>,
+    pub(super) fleet_view: Arc<page::Fleet>,
     /// Number of Observations that a core has last reported, which the web page shows.
     observation_count: watch::Sender<StoredObservations>,
     pub(super) tasks: Tasks,
@@ -64,8 +64,8 @@ pub(super) async fn open_journal(config: &Config, base: &Base) -> Result<Arc<Wal
     let metrics = JournalMetrics::new(Arc::<Wal>::clone(&journal))?;
     base.registry.register(Box::new(metrics))?;
     gate.open();
-    let largest = config.largest_record();
-    journal_gate::shut_while_full(Arc::clone(&journal), largest, gate, &base.tasks);
+    let max_record = config.largest_record();
+    journal_gate::shut_while_full(Arc::clone(&journal), max_record, gate, &base.tasks);
     Ok(journal)
 }
 
@@ -99,9 +99,9 @@ pub(super) async fn load_credentials(
 }
 
 /// Returns how long the gateway still accepts requests after the process was asked to stop.
-pub(super) fn shutdown_notice(config: &Config, draining: &Draining) -> Duration {
-    if draining.leaves_time() {
-        config.gateway.notice()
+pub(super) fn effective_shutdown_delay(config: &Config, draining: &Draining) -> Duration {
+    if draining.needs_shutdown_delay() {
+        config.gateway.effective_shutdown_delay()
     } else {
         Duration::ZERO
     }
@@ -154,7 +154,7 @@ impl Ingress {
         Ok(Self {
             journal,
             gateway,
-            fleet: Arc::default(),
+            fleet_view: Arc::default(),
             observation_count: watch::Sender::default(),
             tasks,
         })
@@ -172,14 +172,14 @@ impl Ingress {
         let fleet = &config.fleet;
         credentials.follow(&self.tasks);
         let address = SocketAddr::new(fleet.journal_bind, fleet.journal_port);
-        let (listener, bound) = listen(address, "cores", "journal-port").await?;
-        let newest = map::follow(client, fleet, &base.registry, &self.tasks)?;
-        self.feed_page_fleet(newest.clone(), Arc::clone(&base.clock));
-        let view = Arc::new(map::BucketOwners::new(newest.clone(), &self.tasks));
+        let (listener, bound_address) = listen(address, "cores", "journal-port").await?;
+        let shard_map = map::follow(client, fleet, &base.registry, &self.tasks)?;
+        self.update_fleet_view(shard_map.clone(), Arc::clone(&base.clock));
+        let owners = Arc::new(map::BucketOwners::new(shard_map.clone(), &self.tasks));
         let source = Arc::new(self.local_source().of_gateway(pod_name(config).into()));
         let limit = self.gateway.source_limit();
         let service =
-            remote::server::service_within(limit, source, view, &base.registry, &self.tasks)?;
+            remote::server::service_within(limit, source, owners, &base.registry, &self.tasks)?;
         peer::serve(
             listener,
             credentials,
@@ -188,7 +188,7 @@ impl Ingress {
             &self.tasks,
             peer::Bounds::default(),
         );
-        Ok((bound, newest))
+        Ok((bound_address, shard_map))
     }
 
     /// Returns the interface through which cores use this gateway: they read its journal and what it knows of
@@ -216,51 +216,53 @@ impl Ingress {
         };
         let state = page::Page {
             journal: Arc::<Wal>::clone(&self.journal),
-            facts: self.gateway.facts(),
+            fact_source: self.gateway.facts(),
             recent: self.gateway.recent(),
-            fleet: Arc::clone(&self.fleet),
-            stored: self.observation_count.subscribe(),
+            fleet: Arc::clone(&self.fleet_view),
+            stored_observations: self.observation_count.subscribe(),
             clock: Arc::clone(&base.clock),
-            gateway: pod_name(config),
-            letter_age: config.journal.letter_age,
-            since: base.clock.now(),
-            memory: page::Memory::default(),
+            gateway_name: pod_name(config),
+            dead_letter_ttl: config.journal.letter_age,
+            started_at: base.clock.now(),
+            state: page::ServerState::default(),
         };
-        let guarded = middleware::from_fn_with_state(page_token.clone(), token::guard);
-        let files = page::files().layer(middleware::from_fn(token::from_here));
+        let auth_layer = middleware::from_fn_with_state(page_token.clone(), token::guard);
+        let files = page::static_files().layer(middleware::from_fn(token::from_here));
         admin::events::routes(events, token.or(&page_token))
-            .merge(page::routes(Arc::new(state)).layer(guarded))
+            .merge(page::routes(Arc::new(state)).layer(auth_layer))
             .merge(files)
-            .layer(middleware::map_response(page::safe))
+            .layer(middleware::map_response(page::add_security_headers))
     }
 
     /// Shows each new version of the `ShardMap` on the web page.
-    fn feed_page_fleet(&self, mut newest: MapWatch, clock: Arc<dyn Clock>) {
-        let fleet = Arc::clone(&self.fleet);
+    fn update_fleet_view(&self, mut shard_map: MapWatch, clock: Arc<dyn Clock>) {
+        let fleet = Arc::clone(&self.fleet_view);
         spawn_until_stopped(&self.tasks, "page fleet", async move {
-            while newest.changed().await.is_ok() {
-                if let Some(map) = newest.borrow_and_update().clone() {
-                    fleet.seen(map, clock.now());
+            while shard_map.changed().await.is_ok() {
+                if let Some(map) = shard_map.borrow_and_update().clone() {
+                    fleet.update_shard_map(map, clock.now());
                 }
             }
         });
     }
 
     /// Waits until an essential part of the process has failed, and returns why.
-    pub(super) async fn broken(&self) -> Error {
-        let journal = self.journal.broken();
+    pub(super) async fn wait_for_failure(&self) -> Error {
+        let journal_failed = self.journal.broken();
         tokio::select! {
             biased;
-            task = self.tasks.broken() => Error::Panicked(task),
-            () = journal.cancelled() => Error::Panicked("journal"),
+            task = self.tasks.wait_for_panic() => Error::Panicked(task),
+            () = journal_failed.cancelled() => Error::Panicked("journal"),
         }
     }
 
     /// Keeps accepting requests for `shutdown_delay`, so that load balancers notice the stop. Then it refuses new
     /// requests and finishes the open ones. Both steps together take at most `timeout`.
-    pub(super) async fn drain(&self, notice: Duration, deadline: Duration) {
-        self.gateway.leave(notice).await;
-        self.gateway.drain(deadline.saturating_sub(notice)).await;
+    pub(super) async fn drain(&self, shutdown_delay: Duration, timeout: Duration) {
+        self.gateway.leave(shutdown_delay).await;
+        self.gateway
+            .drain(timeout.saturating_sub(shutdown_delay))
+            .await;
     }
 
     /// Closes the journal, from which nothing can be read afterwards.

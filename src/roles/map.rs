@@ -14,7 +14,7 @@ use prometheus::{IntCounterVec, Opts, Registry};
 use tokio::sync::watch;
 use tracing::warn;
 
-use self::follower::{Follower, MapNews, MapRejection};
+use self::follower::{Follower, MapRejection, MapUpdate};
 use super::spawn_until_stopped;
 use api::ShardMap;
 use base::{
@@ -26,37 +26,37 @@ use coordination::{
     port::{Object, Record, Stored},
     records::ShardMapSpec,
 };
-use ops::kube::{client, trouble::Trouble, waits::Waits};
-use remote::view::{MapView, Named};
+use ops::kube::{client, trouble::LogThrottle, waits::WatchBackoff};
+use remote::view::{BucketOwner, MapView};
 
 /// Owner of each bucket by the newest `ShardMap`, by which a gateway refuses cores that the fleet has replaced.
 #[derive(Debug)]
 pub(super) struct BucketOwners {
-    newest: MapWatch,
+    shard_map: MapWatch,
     version: watch::Receiver<u64>,
 }
 
 impl BucketOwners {
     /// Starts a task that publishes the version number of each `ShardMap` in `shard_map`.
-    pub(super) fn new(newest: MapWatch, tasks: &Tasks) -> Self {
+    pub(super) fn new(shard_map: MapWatch, tasks: &Tasks) -> Self {
         let (sender, version) = watch::channel(0);
-        let mut maps = newest.clone();
+        let mut maps = shard_map.clone();
         spawn_until_stopped(tasks, "shard map versions", async move {
             while maps.changed().await.is_ok() {
                 let version = maps.borrow_and_update().as_ref().map(|map| map.version);
                 sender.send_replace(version.unwrap_or_default());
             }
         });
-        Self { newest, version }
+        Self { shard_map, version }
     }
 }
 
 impl MapView for BucketOwners {
-    fn bucket(&self, bucket: Bucket) -> Option<Named> {
-        let newest = self.newest.borrow();
-        let map = newest.as_ref()?;
+    fn bucket(&self, bucket: Bucket) -> Option<BucketOwner> {
+        let latest = self.shard_map.borrow();
+        let map = latest.as_ref()?;
         let grant = map.grants.get(&bucket)?;
-        Some(Named {
+        Some(BucketOwner {
             version: map.version,
             holder: base::Holder::from(&grant.owner),
             epoch: grant.epoch,
@@ -80,25 +80,26 @@ pub(super) fn follow(
     tasks: &Tasks,
 ) -> prometheus::Result<MapWatch> {
     let rejections = register_rejections(registry)?;
-    let (sender, newest) = watch::channel(None);
+    let (sender, receiver) = watch::channel(None);
     // The watch is untyped, because a typed one would fail again and again on a ShardMap that can't be parsed.
     let kind = ApiResource::erase::<ShardMap>(&());
     let api: Api<DynamicObject> = Api::namespaced_with(client, &fleet.namespace, &kind);
-    let config = client::watching().fields(&format!("metadata.name={}", fleet.name));
+    let config = client::watch_config().fields(&format!("metadata.name={}", fleet.name));
     spawn_until_stopped(tasks, "shard map", async move {
-        let events = watcher(api, config).backoff(Waits::default());
+        let events = watcher(api, config).backoff(WatchBackoff::default());
         let mut maps = std::pin::pin!(events.applied_objects());
         let mut follower = Follower::default();
-        let mut trouble = Trouble::default();
+        let mut watch_errors = LogThrottle::default();
         while let Some(next) = maps.next().await {
             match next.map(|map| follower.observe(decode(&map))) {
                 Err(error) => {
-                    let wait = trouble.interrupted("ShardMaps", &error, SystemClock.instant());
+                    let wait =
+                        watch_errors.log_interruption("ShardMaps", &error, SystemClock.instant());
                     tokio::time::sleep(wait).await;
                 }
-                Ok(MapNews::Newer(map)) => drop(sender.send_replace(Some(map))),
-                Ok(MapNews::Same) => {}
-                Ok(MapNews::Refused {
+                Ok(MapUpdate::Newer(map)) => drop(sender.send_replace(Some(map))),
+                Ok(MapUpdate::Same) => {}
+                Ok(MapUpdate::Refused {
                     why,
                     message,
                     is_first,
@@ -114,7 +115,7 @@ pub(super) fn follow(
             }
         }
     });
-    Ok(newest)
+    Ok(receiver)
 }
 
 /// Reads a `ShardMap` object. If it can't be read, the record is `Malformed`.
@@ -130,8 +131,8 @@ fn decode(map: &DynamicObject) -> Stored {
 }
 
 fn register_rejections(registry: &Registry) -> prometheus::Result<IntCounterVec> {
-    let about = Opts::new("shard_map_refused_total", "Ignored ShardMaps, by reason");
-    let rejections = IntCounterVec::new(about, &["reason"])?;
+    let opts = Opts::new("shard_map_refused_total", "Ignored ShardMaps, by reason");
+    let rejections = IntCounterVec::new(opts, &["reason"])?;
     registry.register(Box::new(rejections.clone()))?;
     for why in MapRejection::ALL {
         // Makes the series, so that it is there from the beginning on, at 0.

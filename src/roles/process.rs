@@ -21,7 +21,7 @@ use ops::{
 /// A process of any role, such as a gateway or a core, whose parts have all been started.
 pub(super) trait Running: Sized {
     /// Waits until an essential part of the process has failed, and returns why.
-    async fn broken(&self) -> Error;
+    async fn wait_for_failure(&self) -> Error;
 
     /// Waits until the process is ready, and reports this to the user and in the ready file. Then reports later
     /// changes for ever, and returns only when something could not be written.
@@ -53,7 +53,7 @@ pub(super) async fn run<R: Running>(
             info!(?signal, "asked to stop");
             Ok(())
         }
-        broken = running.broken() => Err(broken),
+        broken = running.wait_for_failure() => Err(broken),
         Err(failed) = running.announce(config, printer) => Err(failed),
     };
     if let Err(error) = &stop_cause {

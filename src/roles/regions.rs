@@ -20,7 +20,7 @@ use config::Config;
 use journal::Journal as _;
 use ops::admin;
 use peer::{Credentials, PeerIdentity, Role, ca::Dev};
-use region::{Own, Ports, RegionState, Regions};
+use region::{OutageTracker, Ports, RegionState, Regions};
 
 /// Interval at which the gateway checks whether its region accepts events: as often as gateways of other regions
 /// ask.
@@ -110,20 +110,20 @@ async fn report_region_state(
     base: &Base,
 ) {
     let config_maps: Api<ConfigMap> = Api::namespaced(client, &config.fleet.namespace);
-    let mark = region::mark(&config.fleet.name);
+    let marker_name = region::drain_config_map_name(&config.fleet.name);
     // The first read is awaited, so that a restarted gateway of a drained region accepts no events.
-    let first = read_drain_state(&config_maps, &mark, DrainState::default()).await;
-    let (sender, drain_state) = watch::channel(first);
+    let initial = read_drain_state(&config_maps, &marker_name, DrainState::default()).await;
+    let (sender, drain_state) = watch::channel(initial);
     spawn_until_stopped(&base.tasks, "region: drained", async move {
         loop {
             tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
             let previous = *sender.borrow();
-            sender.send_replace(read_drain_state(&config_maps, &mark, previous).await);
+            sender.send_replace(read_drain_state(&config_maps, &marker_name, previous).await);
         }
     });
     let clock = Arc::clone(&base.clock);
     let (readiness, journal) = (base.readiness.clone(), Arc::clone(&ingress.journal));
-    let mut own = Own::default();
+    let mut own_region = OutageTracker::default();
     let mut report = move || {
         let mut shut_gates = readiness.waiting().into_iter();
         let journal_gate = shut_gates.find(|(gate, _)| *gate == "journal");
@@ -134,7 +134,7 @@ async fn report_region_state(
             cores: journal.stats().served > 0,
             api: drain.is_api_up,
         };
-        regions.stands(own.standing(clock.instant(), state));
+        regions.set_availability(own_region.standing(clock.instant(), state));
     };
     report();
     spawn_until_stopped(&base.tasks, "region: standing", async move {
@@ -148,10 +148,10 @@ async fn report_region_state(
 /// Asks the API server whether this region is drained. Without a clear answer, the state `previous` stays.
 async fn read_drain_state(
     config_maps: &Api<ConfigMap>,
-    mark: &str,
+    marker_name: &str,
     previous: DrainState,
 ) -> DrainState {
-    let answer = tokio::time::timeout(API_TIMEOUT, config_maps.get_metadata_opt(mark)).await;
+    let answer = tokio::time::timeout(API_TIMEOUT, config_maps.get_metadata_opt(marker_name)).await;
     match answer {
         Ok(Ok(config_map)) => DrainState {
             is_api_up: true,

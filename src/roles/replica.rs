@@ -110,7 +110,9 @@ impl Replica {
         );
         let threads = Threads::start("zen-engine", config.engine.threads)?;
         let kubeconfig = config.api.kubeconfig.as_deref();
-        let (engine_client, _) = threads.make(kube::client::of(kubeconfig)).await?;
+        let (engine_client, _) = threads
+            .run_in_context(kube::client::for_cluster(kubeconfig))
+            .await?;
         let clients = Clients {
             coordination: client,
             engine: engine_client,
@@ -227,13 +229,13 @@ impl Replica {
     }
 
     /// Waits until an essential part of the process has failed, and returns why.
-    pub(super) async fn broken(&self) -> Error {
-        let engine = self.engine.stopped();
+    pub(super) async fn wait_for_failure(&self) -> Error {
+        let engine_stopped = self.engine.stopped();
         tokio::select! {
             biased;
-            task = self.tasks.broken() => Error::Panicked(task),
-            task = self.coordination.broken() => Error::Panicked(task),
-            () = engine.cancelled() => Error::EngineStopped,
+            task = self.tasks.wait_for_panic() => Error::Panicked(task),
+            task = self.coordination.wait_for_panic() => Error::Panicked(task),
+            () = engine_stopped.cancelled() => Error::EngineStopped,
         }
     }
 
@@ -245,17 +247,17 @@ impl Replica {
         let ended = fleet.ended();
         let handover_time = grace * 3 / 4;
         let handed_over = async {
-            let engine = self.engine.stopped();
+            let engine_stopped = self.engine.stopped();
             tokio::select! {
                 biased;
                 () = ended.cancelled() => {}
                 // A coordination task has panicked, so ownership is unknown and the engine must stop writing.
-                task = self.coordination.broken() => {
+                task = self.coordination.wait_for_panic() => {
                     error!(%task, "coordination has ended; other cores take over the work of this one");
                     let may_write = false;
                     self.engine.gate(may_write);
                 }
-                () = engine.cancelled() => {}
+                () = engine_stopped.cancelled() => {}
             }
         };
         if tokio::time::timeout(handover_time, handed_over)
@@ -278,7 +280,7 @@ impl Replica {
 /// that was replaced writes a status.
 async fn warn_without_admission_policy(client: Client) {
     loop {
-        match fence::is_there(&client).await {
+        match fence::is_installed(&client).await {
             Ok(true) => return,
             Ok(false) => {
                 warn!("{}", fence::missing());
@@ -399,7 +401,8 @@ impl Fleet for AdminView {
             }
         });
         let shut_gates = self.readiness.waiting().into_iter();
-        let waits = shut_gates.map(|(gate, why)| format!("{} waits for {gate}: {why}", self.pod));
+        let unready_reasons =
+            shut_gates.map(|(gate, why)| format!("{} waits for {gate}: {why}", self.pod));
         Status {
             fleet: snapshot.fleet.clone(),
             region: self.region.clone(),
@@ -414,7 +417,7 @@ impl Fleet for AdminView {
             missing: self.engine.missing(),
             observations: self.engine.observations(),
             sources: self.engine.followers(),
-            waits: waits.collect(),
+            waits: unready_reasons.collect(),
         }
     }
 
@@ -446,7 +449,7 @@ struct EngineWork(engine::Handle);
 impl Work for EngineWork {
     /// Tells the engine the identity, `pod#incarnation`, under which it claims buckets from now on.
     fn became(&self, holder: Holder) {
-        self.0.became(Some(base::Holder::from(&holder)));
+        self.0.set_holder(Some(base::Holder::from(&holder)));
     }
 
     fn own(&self, buckets: &[(Bucket, Epoch)]) {

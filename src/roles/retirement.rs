@@ -52,7 +52,7 @@ pub(super) struct GatewayRetirement {
     readiness: Readiness,
     tasks: Tasks,
     /// Time for which a retiring gateway still accepts requests.
-    notice: Duration,
+    shutdown_delay: Duration,
     /// Time for which the requests that are open after that may go on.
     drain_time: Duration,
     journal_dir: PathBuf,
@@ -63,16 +63,16 @@ pub(super) struct GatewayRetirement {
 }
 
 /// Returns whether the gateway whose journal is in `journal_dir` was retired.
-pub(super) fn is_retired(journal: &Path) -> bool {
-    journal.join(MARKER).exists()
+pub(super) fn is_retired(journal_dir: &Path) -> bool {
+    journal_dir.join(MARKER).exists()
 }
 
 /// Takes back the retirement of a gateway that doesn't run, so that it accepts events when it is started.
 /// Returns whether it was retired.
-pub fn forget(journal: &Path) -> io::Result<bool> {
-    let was_retired = remove_if_exists(&journal.join(MARKER))?;
+pub fn remove_marker(journal_dir: &Path) -> io::Result<bool> {
+    let was_retired = remove_if_exists(&journal_dir.join(MARKER))?;
     if was_retired {
-        File::open(journal)?.sync_all()?;
+        File::open(journal_dir)?.sync_all()?;
     }
     Ok(was_retired)
 }
@@ -80,14 +80,14 @@ pub fn forget(journal: &Path) -> io::Result<bool> {
 impl GatewayRetirement {
     /// Prepares a running gateway for its retirement. One that was retired before its restart stays retired.
     pub(super) fn new(config: &Config, ingress: &Ingress, base: &Base) -> Self {
-        let notice = config.gateway.notice();
+        let shutdown_delay = config.gateway.effective_shutdown_delay();
         let retirement = Self {
             gateway: ingress.gateway.clone(),
             journal: Arc::clone(&ingress.journal),
             readiness: base.readiness.clone(),
             tasks: base.tasks.clone(),
-            notice,
-            drain_time: config.gateway.drain_timeout.saturating_sub(notice),
+            shutdown_delay,
+            drain_time: config.gateway.drain_timeout.saturating_sub(shutdown_delay),
             journal_dir: config.journal_dir(),
             is_retiring: AtomicBool::new(false),
             is_drained: Arc::default(),
@@ -102,14 +102,14 @@ impl GatewayRetirement {
 
     /// Drains the gateway in the background, after it has accepted requests for another `shutdown_delay`, so that load
     /// balancers notice. Only the first call counts.
-    fn start_draining(&self, notice: Duration) {
+    fn start_draining(&self, shutdown_delay: Duration) {
         if self.is_retiring.swap(true, Ordering::Relaxed) {
             return;
         }
         let (gateway, drain_time) = (self.gateway.clone(), self.drain_time);
         let (is_drained, readiness) = (Arc::clone(&self.is_drained), self.readiness.clone());
         self.tasks.spawn("retirement", async move {
-            gateway.leave(notice).await;
+            gateway.leave(shutdown_delay).await;
             gateway.drain(drain_time).await;
             readiness.gate(gateway::GATE).shut(RETIRED);
             is_drained.store(true, Ordering::Relaxed);
@@ -137,21 +137,21 @@ impl Retiring for GatewayRetirement {
 
     /// Marks the gateway as retired on disk, and drains it. With `exit_when_empty`, the process exits once its journal
     /// is empty.
-    fn retire(&self, end: bool) -> io::Result<()> {
+    fn retire(&self, exit_when_empty: bool) -> io::Result<()> {
         // The file is checked, not `is_retiring`: after an undo, that flag stays set until the process ends.
         if !is_retired(&self.journal_dir) {
             write_private(&self.journal_dir.join(MARKER), MARKER_TEXT.as_bytes())?;
             File::open(&self.journal_dir)?.sync_all()?;
         }
         if !self.is_retiring.load(Ordering::Relaxed) {
-            let notice = self.notice;
+            let notice = self.shutdown_delay;
             info!(
                 ?notice,
                 "retiring: accepts nothing more once balancers have noticed"
             );
             self.start_draining(notice);
         }
-        if !end || self.exits_when_empty.swap(true, Ordering::Relaxed) {
+        if !exit_when_empty || self.exits_when_empty.swap(true, Ordering::Relaxed) {
             return Ok(());
         }
         let (journal, is_drained) = (Arc::clone(&self.journal), Arc::clone(&self.is_drained));
@@ -168,7 +168,8 @@ impl Retiring for GatewayRetirement {
 
     /// Takes the retirement back, and ends the process so that it is restarted. Returns whether it was retired.
     fn undo(&self) -> io::Result<bool> {
-        let was_retired = forget(&self.journal_dir)? || self.is_retiring.load(Ordering::Relaxed);
+        let was_retired =
+            remove_marker(&self.journal_dir)? || self.is_retiring.load(Ordering::Relaxed);
         if was_retired {
             // A gateway that has drained can't accept again in this process.
             info!("no longer retired: ending, to accept events after the next start");
@@ -182,11 +183,13 @@ impl Gateway for GatewayRetirement {
     /// Returns the gateway's state for `zen-fabric status`. A gateway counts as retired as soon as it begins to retire.
     fn status(&self) -> Status {
         let stats = self.journal.stats();
-        let waits = self.readiness.waiting().into_iter();
+        let shut_gates = self.readiness.waiting().into_iter();
         Status {
             gateway: self.gateway.url().to_owned(),
             retired: self.is_retiring.load(Ordering::Relaxed),
-            waits: waits.map(|(gate, why)| format!("{gate}: {why}")).collect(),
+            waits: shut_gates
+                .map(|(gate, why)| format!("{gate}: {why}"))
+                .collect(),
             waiting: stats.backlog,
             letters: stats.letters,
             used_bytes: stats.live_bytes,

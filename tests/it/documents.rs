@@ -221,8 +221,7 @@ fn troubleshooting_explains_every_reason() {
 #[test]
 fn destinations_explains_every_reason() {
     let page = read("docs/destinations.md");
-    let reason =
-        Regex::new(r#"(?:ConditionState::new\(\s*\w+,\s*|held\()"([A-Z][A-Za-z]+)""#).unwrap();
+    let reason = Regex::new(r#"(?:::ok|::not_ok|not_sent)\(\s*"([A-Z][A-Za-z]+)""#).unwrap();
     let mut reasons = BTreeSet::new();
     for file in [
         "crates/controllers/src/destinations/report.rs",

@@ -56,7 +56,7 @@ async fn changes_repeat_until_handled() {
     one.done(&SystemClock);
     create(&cluster, "second").await;
     assert_eq!(names(&mut one).await, ["second"]);
-    assert_eq!(one.feed.standing(), FeedState::Follows);
+    assert_eq!(one.feed.state(), FeedState::Follows);
     one.done(&SystemClock);
     let stored = one.feed.progress().clone();
     drop(one);

@@ -6,7 +6,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use zen_fabric::{
     api::{Ingestor, Observation, ShardMap, crds},
-    embedded::store::{Action, At, Body, Fields, Limits, Request, Store, Target, Write},
+    embedded::store::{
+        Action, Body, FieldValidation, Limits, Request, RequestContext, Store, Target, WriteOptions,
+    },
     journal::Millis,
 };
 
@@ -15,7 +17,7 @@ use crate::{
     repository::read,
 };
 
-const AT: At = At {
+const AT: RequestContext = RequestContext {
     now: Millis(1_795_428_000_000),
     entropy: 1,
 };
@@ -23,10 +25,10 @@ const AT: At = At {
 /// Returns the storage layer of the embedded API server, with this project's CRDs.
 fn store() -> Store {
     let mut store = Store::new(Limits::default());
-    store.prepare(&AT);
+    store.create_default_namespaces(&AT);
     for crd in crds() {
         let target = target("apiextensions.k8s.io", "customresourcedefinitions");
-        let action = Action::Create(json!(crd), Write::default());
+        let action = Action::Create(json!(crd), WriteOptions::default());
         store.apply(&AT, Request { target, action }).unwrap();
     }
     store
@@ -45,10 +47,10 @@ fn target(group: &str, plural: &str) -> Target {
 fn admit(store: &mut Store, plural: &str, object: Value) -> Option<Value> {
     let mut target = target("zen.watcher.io", plural);
     target.namespace = Some("default".to_owned());
-    let write = Write {
-        fields: Fields::Strict,
+    let write = WriteOptions {
+        fields: FieldValidation::Strict,
         dry_run: true,
-        ..Write::default()
+        ..WriteOptions::default()
     };
     let action = Action::Create(object, write);
     match store.apply(&AT, Request { target, action }).ok()?.body {

@@ -8,7 +8,7 @@ mod recorded;
 use bytes::Bytes;
 use serde_json::{Value, json};
 use zen_fabric::{
-    api::{DecisionSpec, Ingestor, SpecDigest, ingestor::Inside},
+    api::{DecisionSpec, Ingestor, SpecDigest, ingestor::ClusterSource},
     cli::validate::{Input, validate},
     engine::pipeline::{Compiled, Item, Verdict},
     gateway::verify::Descriptor,
@@ -155,14 +155,14 @@ fn sources_bring_namespace_and_rights() {
     for name in samples::SOURCES {
         let ingestor = samples::ingestor(name);
         let namespace = ingestor.metadata.namespace.as_deref().unwrap();
-        let source = ingestor.spec.source.inside().unwrap();
+        let source = ingestor.spec.source.in_cluster().unwrap();
         let rule = |group: &str, resource: &str, verbs: &[&str]| json!({ "apiGroups": [group], "resources": [resource], "verbs": verbs });
         let (rules, everywhere) = match source {
-            Inside::Objects(informer) => {
+            ClusterSource::Objects(informer) => {
                 let rule = rule(&informer.group, &informer.resource, &["list", "watch"]);
                 (json!([rule]), informer.all_namespaces)
             }
-            Inside::Lines(_) => {
+            ClusterSource::Lines(_) => {
                 let pods = rule("", "pods", &["list", "watch"]);
                 (json!([pods, rule("", "pods/log", &["get"])]), false)
             }

@@ -17,7 +17,10 @@ use zen_fabric::{
     },
     embedded::{
         Patch, Refusal,
-        store::{self, Action, At, Body, Limits, Request, Store, Subresource, Target, Write},
+        store::{
+            self, Action, Body, Limits, Request, RequestContext, Store, Subresource, Target,
+            WriteOptions,
+        },
     },
     journal::{Epoch, Millis},
     testing::samples,
@@ -102,8 +105,8 @@ pub(crate) enum StatusAnswer {
     Refused,
 }
 
-fn at(now: Time, entropy: u128) -> At {
-    At {
+fn at(now: Time, entropy: u128) -> RequestContext {
+    RequestContext {
         now: Millis(EPOCH + i64::try_from(now / 1_000).unwrap()),
         entropy,
     }
@@ -125,11 +128,11 @@ fn prepared() -> &'static (Store, Vec<Key>) {
     static PREPARED: OnceLock<(Store, Vec<Key>)> = OnceLock::new();
     PREPARED.get_or_init(|| {
         let mut store = Store::new(Limits::default());
-        store.prepare(&at(0, 1));
+        store.create_default_namespaces(&at(0, 1));
         let mut entropy = 1_000;
         let mut create = |target: Target, object: Value| {
             entropy += 1;
-            let action = Action::Create(object, Write::default());
+            let action = Action::Create(object, WriteOptions::default());
             let answer = store.apply(&at(0, entropy), Request { target, action });
             body(answer.unwrap())
         };
@@ -253,7 +256,8 @@ impl Api {
             Op::Create(record) => {
                 let value = encode(object, record);
                 let unnamed = target(group, plural, None);
-                let answer = self.apply(now, unnamed, Action::Create(value, Write::default()));
+                let answer =
+                    self.apply(now, unnamed, Action::Create(value, WriteOptions::default()));
                 return self.answer(now, object, answer);
             }
             Op::Replace {
@@ -263,16 +267,16 @@ impl Api {
                 let mut value = encode(object, record);
                 if resource_version.is_empty() {
                     // Only mutants and baselines do so: whoever is there is overwritten.
-                    Action::Patch(Patch::Merge(value), Write::default())
+                    Action::Patch(Patch::Merge(value), WriteOptions::default())
                 } else {
                     value["metadata"]["resourceVersion"] = json!(&**resource_version);
-                    Action::Update(value, Write::default())
+                    Action::Update(value, WriteOptions::default())
                 }
             }
             Op::Delete {
                 uid,
                 resource_version,
-            } => Action::Delete(store::Delete {
+            } => Action::Delete(store::DeleteOptions {
                 dry_run: false,
                 uid: Some(uid.to_string()),
                 version: Some(resource_version.to_string()),
@@ -354,7 +358,7 @@ impl Api {
     pub(crate) fn remove(&mut self, now: Time, object: &Object) -> bool {
         let (group, _, plural) = wire::resource(object);
         let named = target(group, plural, Some(&names().name(object)));
-        let done = self.apply(now, named, Action::Delete(store::Delete::default()));
+        let done = self.apply(now, named, Action::Delete(store::DeleteOptions::default()));
         if done.is_ok() {
             self.note(now, object, None);
         }
@@ -374,7 +378,7 @@ impl Api {
         edit(&mut value);
         let (group, _, plural) = wire::resource(object);
         let named = target(group, plural, Some(&names().name(object)));
-        let answer = self.apply(now, named, Action::Update(value, Write::default()));
+        let answer = self.apply(now, named, Action::Update(value, WriteOptions::default()));
         matches!(self.answer(now, object, answer), Answer::Done(_))
     }
 
@@ -399,7 +403,7 @@ impl Api {
         }
         let (group, _, plural) = wire::resource(object);
         let unnamed = target(group, plural, None);
-        let answer = self.apply(now, unnamed, Action::Create(value, Write::default()));
+        let answer = self.apply(now, unnamed, Action::Create(value, WriteOptions::default()));
         matches!(self.answer(now, object, answer), Answer::Done(_))
     }
 
@@ -448,7 +452,7 @@ impl Api {
             part: Subresource::Status,
             ..named
         };
-        match self.apply(now, status, Action::Update(value, Write::default())) {
+        match self.apply(now, status, Action::Update(value, WriteOptions::default())) {
             Ok(answer) => {
                 drop(self.store.take_changes());
                 self.keys[key].object = body(answer);

@@ -30,7 +30,10 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         ShardMap::crd(),
         ZenAgentRemediation::crd(),
     ];
-    derived.into_iter().map(without_unknown_keywords).collect()
+    derived
+        .into_iter()
+        .map(without_unsupported_keywords)
+        .collect()
 }
 
 /// Returns the files with the `CustomResourceDefinition`s, as the repository's folder `crds/` has them.
@@ -53,7 +56,7 @@ fn to_file(crd: &CustomResourceDefinition) -> Result<CrdFile, serde_saphyr::ser:
 
 /// Returns a CRD without the schema keywords that API servers warn about. A CRD that can't be converted to JSON and
 /// back is returned unchanged; a test shows that this never happens.
-fn without_unknown_keywords(crd: CustomResourceDefinition) -> CustomResourceDefinition {
+fn without_unsupported_keywords(crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let tidied = serde_json::to_value(&crd).and_then(|mut value| {
         for version in 0..crd.spec.versions.len() {
             let pointer = format!("/spec/versions/{version}/schema/openAPIV3Schema");

@@ -20,10 +20,10 @@ pub use auth::{
 pub use decide::{
     Dedup, Field, Filter, Normalize, ObservationOutput, Output, ResourceFields, Strategy,
 };
-pub use endpoint::{Endpoint, State, shut_out};
+pub use endpoint::{Endpoint, State, refusing_endpoints};
 pub use followers::{Follower, Followers, followers};
 pub use informer::{Followed, Gap, Informer, Initial, Listed, Missed};
-pub use inside::{Inside, Watched};
+pub use inside::{ClusterSource, Watched};
 pub use keys::{
     CaSource, Claim, ConfigMapRef, HttpAlgorithm, HttpSignatureAuth, JwtAlgorithm, JwtAuth,
     KeySource, MtlsAuth, SnsAuth,
@@ -293,3 +293,7 @@ pub(crate) fn test_ingestor(
     });
     serde_json::from_value(manifest).unwrap()
 }
+
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{ClusterSource as Inside, refusing_endpoints as shut_out};

@@ -49,7 +49,7 @@ pub fn accepts_unsigned(ingestor: &Ingestor) -> bool {
 }
 
 /// Token issuers that give a token for any audience to anybody who has an account.
-const OPEN_ISSUERS: [&str; 9] = [
+const PUBLIC_ISSUERS: [&str; 9] = [
     "accounts.google.com",
     "https://accounts.google.com",
     "https://agent.buildkite.com",
@@ -63,9 +63,9 @@ const OPEN_ISSUERS: [&str; 9] = [
 ];
 
 /// Claims (fields of a token) that don't identify the sender if the token's issuer serves anybody who has an
-/// account ([`OPEN_ISSUERS`]). Everybody's token has the same value, or the user who asks for the token chooses it,
+/// account ([`PUBLIC_ISSUERS`]). Everybody's token has the same value, or the user who asks for the token chooses it,
 /// such as the name of a branch.
-const SHARED_CLAIMS: [&str; 40] = [
+const NON_IDENTIFYING_CLAIMS: [&str; 40] = [
     "aud",
     "base_ref",
     "build_branch",
@@ -111,16 +111,16 @@ const SHARED_CLAIMS: [&str; 40] = [
 /// Returns a public token issuer, such as GitLab, if anybody with an account there can send events to the Ingestor.
 /// That is so if a `jwt` entry of `auth` trusts the issuer, but checks no claim that identifies the sender.
 #[must_use]
-pub fn accepts_strangers_of(ingestor: &Ingestor) -> Option<&str> {
+pub fn unrestricted_issuer(ingestor: &Ingestor) -> Option<&str> {
     let auth = &ingestor.spec.source.webhook.as_ref()?.auth;
     let mut jwt_entries = auth.iter().filter_map(|entry| entry.jwt.as_ref());
-    let open = jwt_entries.find(|jwt| {
+    let unrestricted = jwt_entries.find(|jwt| {
         let claims = jwt.claims.iter().map(|claim| &claim.name);
         let mut claims = claims.chain(&jwt.tenant_claim);
-        let checks_sender = claims.any(|name| !SHARED_CLAIMS.contains(&&**name));
-        !checks_sender && OPEN_ISSUERS.contains(&jwt.issuer.as_str())
+        let checks_sender = claims.any(|name| !NON_IDENTIFYING_CLAIMS.contains(&&**name));
+        !checks_sender && PUBLIC_ISSUERS.contains(&jwt.issuer.as_str())
     });
-    open.map(|jwt| jwt.issuer.as_str())
+    unrestricted.map(|jwt| jwt.issuer.as_str())
 }
 
 /// Returns the Ingestor that owns each webhook path: the oldest by creation, then the first by name. Disabled
@@ -163,26 +163,28 @@ impl Claims {
     /// Registers an Ingestor as a candidate for its webhook path, which the oldest candidate owns. If it becomes the
     /// owner, returns the UIDs of the other candidates.
     pub fn add(&mut self, ingestor: &Ingestor) -> Vec<String> {
-        let (Some(path), Some(owner)) = (path_key(ingestor), Owner::for_ingestor(ingestor)) else {
+        let (Some(path), Some(candidate)) = (path_key(ingestor), Owner::for_ingestor(ingestor))
+        else {
             return Vec::new();
         };
-        let claims = self.by_path.entry(path).or_default();
-        claims.insert(owner.clone());
-        rivals_if_owner(claims, &owner)
+        let candidates = self.by_path.entry(path).or_default();
+        candidates.insert(candidate.clone());
+        rivals_if_owner(candidates, &candidate)
     }
 
     /// Removes an Ingestor from the candidates for its webhook path. The Ingestor must be the same as when it was
     /// added. If it owned the path, returns the UIDs of the other candidates.
     pub fn remove(&mut self, ingestor: &Ingestor) -> Vec<String> {
-        let (Some(path), Some(owner)) = (path_key(ingestor), Owner::for_ingestor(ingestor)) else {
+        let (Some(path), Some(candidate)) = (path_key(ingestor), Owner::for_ingestor(ingestor))
+        else {
             return Vec::new();
         };
-        let Some(claims) = self.by_path.get_mut(&path) else {
+        let Some(candidates) = self.by_path.get_mut(&path) else {
             return Vec::new();
         };
-        let rivals = rivals_if_owner(claims, &owner);
-        claims.remove(&owner);
-        if claims.is_empty() {
+        let rivals = rivals_if_owner(candidates, &candidate);
+        candidates.remove(&candidate);
+        if candidates.is_empty() {
             self.by_path.remove(&path);
         }
         rivals
@@ -225,6 +227,10 @@ impl Owners {
         (Some(owner.uid.as_str()) != ingestor.metadata.uid.as_deref()).then_some(owner)
     }
 }
+
+/// Name of [`unrestricted_issuer`] in earlier releases.
+#[doc(hidden)]
+pub use unrestricted_issuer as accepts_strangers_of;
 
 #[cfg(test)]
 mod tests {
@@ -284,7 +290,7 @@ mod tests {
             });
             let source = json!({ "webhook": { "auth": [{ "jwt": jwt }] } });
             let ingestor = test_ingestor("a", &source, &json!(null));
-            accepts_strangers_of(&ingestor).map(str::to_owned)
+            unrestricted_issuer(&ingestor).map(str::to_owned)
         };
         for (issuer, claims) in [
             (GOOGLE, &["email_verified"][..]),

@@ -18,7 +18,7 @@ pub const BURST: &str = "zen.io/burst";
 pub const WINDOW: &str = "zen.io/replay-window";
 
 /// Highest rate limit that the annotations of a Namespace can set, as high as that of one endpoint.
-pub const MOST: RateLimit = RateLimit {
+pub const MAX_RATE_LIMIT: RateLimit = RateLimit {
     requests_per_second: 1_000_000,
     burst: 10_000_000,
 };
@@ -48,7 +48,7 @@ pub struct Unusable {
 /// Returns the annotations of a Namespace that set limits and have invalid values. They are invalid for every
 /// gateway, whatever limits its flags set.
 #[must_use]
-pub fn complaints(annotations: &BTreeMap<String, String>) -> Vec<Unusable> {
+pub fn invalid_annotations(annotations: &BTreeMap<String, String>) -> Vec<Unusable> {
     // Assume some default rate: a burst annotation alone is valid if a gateway's flags set the rate.
     let (requests_per_second, burst) = (1, 0);
     let rate = rate(requests_per_second, burst);
@@ -81,15 +81,15 @@ impl Allowance {
     pub fn with(mut self, annotations: &BTreeMap<String, String>) -> (Self, Vec<Unusable>) {
         let mut unusable = Vec::new();
         let mut reject = |annotation, why| unusable.push(Unusable { annotation, why });
-        let mut number = |annotation, max| {
+        let mut read_number = |annotation, max| {
             let parsed = parse_number(annotations.get(annotation)?, max);
             parsed.map_err(|why| reject(annotation, why)).ok()
         };
-        if let Some(per_second) = number(RATE, MOST.requests_per_second) {
+        if let Some(per_second) = read_number(RATE, MAX_RATE_LIMIT.requests_per_second) {
             // A burst of 0 stands for twice the rate.
             self.rate = rate(per_second, 0);
         }
-        match (number(BURST, MOST.burst), &mut self.rate) {
+        match (read_number(BURST, MAX_RATE_LIMIT.burst), &mut self.rate) {
             (Some(0), _) => reject(BURST, "must be at least 1".to_owned()),
             (Some(burst), Some(rate)) => rate.burst = burst,
             (Some(_), None) => reject(BURST, format!("says nothing without {RATE}")),
@@ -112,6 +112,10 @@ fn parse_number(text: &str, max: u32) -> Result<u32, String> {
         format!("{excerpt:?} is not a whole number from 0 to {max}")
     })
 }
+
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{MAX_RATE_LIMIT as MOST, invalid_annotations as complaints};
 
 #[cfg(test)]
 mod tests {
@@ -171,7 +175,7 @@ mod tests {
             ["zen.io/burst: says nothing without zen.io/requests-per-second"]
         );
         let burst = BTreeMap::from([(BURST.to_owned(), "5".to_owned())]);
-        assert_eq!(complaints(&burst), []);
+        assert_eq!(invalid_annotations(&burst), []);
         assert_eq!(read(USUAL, &[(BURST, "0")]).1.len(), 1);
         let long = "9".repeat(100_000);
         assert!(read(USUAL, &[(RATE, &long)]).1[0].len() < 200);

@@ -98,7 +98,7 @@ impl Tasks {
     }
 
     /// Waits until a task of [`Tasks::spawn`] has panicked, and returns its name.
-    pub async fn broken(&self) -> &'static str {
+    pub async fn wait_for_panic(&self) -> &'static str {
         self.first_panic.signal.cancelled().await;
         let name = self.first_panic.task_name.get();
         name.copied().unwrap_or_default()
@@ -121,6 +121,14 @@ impl Tasks {
     }
 }
 
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Tasks {
+    pub async fn broken(&self) -> &'static str {
+        self.wait_for_panic().await
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -133,10 +141,10 @@ mod tests {
         tasks.spawn("lives", std::future::pending());
         tasks.spawn("ends", async {});
         tasks.spawn_contained("one of many", async { panic!("planted") });
-        let quiet = tokio::time::timeout(LONG, tasks.broken()).await;
+        let quiet = tokio::time::timeout(LONG, tasks.wait_for_panic()).await;
         assert!(quiet.is_err(), "nothing is broken by one of many");
         tasks.clone().spawn("dies", async { panic!("planted") });
-        assert_eq!(tasks.broken().await, "dies");
-        assert_eq!(tasks.broken().await, "dies", "it stays broken");
+        assert_eq!(tasks.wait_for_panic().await, "dies");
+        assert_eq!(tasks.wait_for_panic().await, "dies", "it stays broken");
     }
 }

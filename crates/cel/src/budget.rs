@@ -30,7 +30,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    pub(super) fn new<T>(message: impl Into<Cow<'static, str>>) -> Result<T, Self> {
+    pub(super) fn err<T>(message: impl Into<Cow<'static, str>>) -> Result<T, Self> {
         Err(Self::Error(message.into()))
     }
 }
@@ -43,8 +43,8 @@ const JSON_CACHE_ENTRIES: usize = 2;
 /// decoded.
 #[derive(Clone, Debug)]
 pub struct Budget {
-    event_units: u64,
-    expression_units: u64,
+    event_units_left: u64,
+    expr_units_left: u64,
     /// Texts of this event that expressions have read as JSON, with the resulting values, so that none is read
     /// twice. A text is recognised by its memory address. This list keeps the text in memory, so that no other one
     /// can get the same address.
@@ -62,8 +62,8 @@ impl Budget {
     #[must_use]
     pub const fn new(event: u64) -> Self {
         Self {
-            event_units: event,
-            expression_units: 0,
+            event_units_left: event,
+            expr_units_left: 0,
             json_cache: Vec::new(),
         }
     }
@@ -73,15 +73,15 @@ impl Budget {
     #[must_use]
     pub const fn for_output() -> Self {
         Self {
-            event_units: PER_EVENT,
-            expression_units: PER_EXPRESSION,
+            event_units_left: PER_EVENT,
+            expr_units_left: PER_EXPRESSION,
             json_cache: Vec::new(),
         }
     }
 
     /// Returns the number of units of work that the expression may still use.
     pub(super) fn remaining(&self) -> usize {
-        usize::try_from(self.expression_units.min(self.event_units)).unwrap_or(usize::MAX)
+        usize::try_from(self.expr_units_left.min(self.event_units_left)).unwrap_or(usize::MAX)
     }
 
     /// Returns the cached value of a JSON text that was decoded for this event before.
@@ -101,22 +101,22 @@ impl Budget {
 
     /// Begins a new CEL expression, which gets the full limit of work for one expression.
     pub fn begin(&mut self) {
-        self.expression_units = PER_EXPRESSION;
+        self.expr_units_left = PER_EXPRESSION;
     }
 
     /// Takes `units` of work from the budget. Must be called before the work is done.
     pub fn charge(&mut self, units: usize) -> Result<(), Fault> {
         let units = u64::try_from(units).unwrap_or(u64::MAX);
-        if units > self.expression_units {
-            self.expression_units = 0;
+        if units > self.expr_units_left {
+            self.expr_units_left = 0;
             return Err(Fault::Budget(PER_EXPRESSION));
         }
-        if units > self.event_units {
-            self.event_units = 0;
+        if units > self.event_units_left {
+            self.event_units_left = 0;
             return Err(Fault::Budget(PER_EVENT));
         }
-        self.expression_units -= units;
-        self.event_units -= units;
+        self.expr_units_left -= units;
+        self.event_units_left -= units;
         Ok(())
     }
 

@@ -7,9 +7,9 @@ use super::lexer::SyntaxError;
 pub(super) fn unescape(content: &str, is_bytes: bool) -> Result<Vec<u8>, SyntaxError> {
     let mut out = Vec::with_capacity(content.len());
     let mut rest = content;
-    while let Some(at) = rest.find('\\') {
-        out.extend_from_slice(rest.get(..at).unwrap_or_default().as_bytes());
-        let escape = rest.get(at + 1..).unwrap_or_default();
+    while let Some(backslash) = rest.find('\\') {
+        out.extend_from_slice(rest.get(..backslash).unwrap_or_default().as_bytes());
+        let escape = rest.get(backslash + 1..).unwrap_or_default();
         let offset = content.len() - escape.len() - 1;
         let length = unescape_one(escape, is_bytes, &mut out)
             .map_err(|message| SyntaxError { offset, message })?;
@@ -25,7 +25,7 @@ fn unescape_one(escape: &str, is_bytes: bool, out: &mut Vec<u8>) -> Result<usize
     let Some(first) = escape.chars().next() else {
         return Err("a backslash at the end of a text".to_owned());
     };
-    let simple = match first {
+    let single_byte = match first {
         'a' => Some(7),
         'b' => Some(8),
         'f' => Some(12),
@@ -40,22 +40,24 @@ fn unescape_one(escape: &str, is_bytes: bool, out: &mut Vec<u8>) -> Result<usize
         '`' => Some(b'`'),
         _ => None,
     };
-    if let Some(byte) = simple {
+    if let Some(byte) = single_byte {
         out.push(byte);
         return Ok(1);
     }
-    let (skip, digits, radix) = match first {
+    let (prefix_len, digit_count, radix) = match first {
         'x' | 'X' => (1, 2, 16),
         'u' if !is_bytes => (1, 4, 16),
         'U' if !is_bytes => (1, 8, 16),
         '0'..='3' => (0, 3, 8),
         _ => return Err(format!("unknown escape \\{first}")),
     };
-    let text = escape.get(skip..skip + digits);
+    let text = escape.get(prefix_len..prefix_len + digit_count);
     let code = text
         .filter(|text| text.chars().all(|c| c.is_digit(radix)))
         .and_then(|text| u32::from_str_radix(text, radix).ok())
-        .ok_or_else(|| format!("the escape \\{first} needs {digits} digits of base {radix}"))?;
+        .ok_or_else(|| {
+            format!("the escape \\{first} needs {digit_count} digits of base {radix}")
+        })?;
     if is_bytes {
         out.push(u8::try_from(code).map_err(|_large| "an escape beyond one byte".to_owned())?);
     } else {
@@ -63,5 +65,5 @@ fn unescape_one(escape: &str, is_bytes: bool, out: &mut Vec<u8>) -> Result<usize
             char::from_u32(code).ok_or_else(|| format!("no character has the code {code:x}"))?;
         out.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes());
     }
-    Ok(skip + digits)
+    Ok(prefix_len + digit_count)
 }

@@ -13,7 +13,7 @@ use super::{
     value::{Key, Value, compare_numbers},
 };
 
-type Outcome = Result<Value, Fault>;
+type EvalResult = Result<Value, Fault>;
 
 /// Evaluates the syntax tree of a CEL expression. `locals` has the values of the additional names that the parser
 /// was given, in the same order.
@@ -22,13 +22,13 @@ pub(super) fn evaluate(
     inputs: &Inputs,
     locals: Vec<Value>,
     budget: &mut Budget,
-) -> Outcome {
-    let mut machine = Evaluator {
+) -> EvalResult {
+    let mut evaluator = Evaluator {
         inputs,
         budget,
         locals,
     };
-    machine.eval(tree)
+    evaluator.eval(tree)
 }
 
 struct Evaluator<'a> {
@@ -38,36 +38,36 @@ struct Evaluator<'a> {
 }
 
 impl Evaluator<'_> {
-    fn eval(&mut self, node: &Node) -> Outcome {
+    fn eval(&mut self, node: &Node) -> EvalResult {
         self.budget.charge(1)?;
         match &node.kind {
             Kind::Const(value) => Ok(value.clone()),
-            Kind::Root(variable) => match self.inputs.get(*variable) {
+            Kind::Variable(variable) => match self.inputs.get(*variable) {
                 Some(value) => Ok(value.clone()),
-                None => Fault::new(format!("{} is not there", variable.name())),
+                None => Fault::err(format!("{} is not there", variable.name())),
             },
             Kind::Local { slot, name } => match self.locals.get(*slot) {
                 Some(value) => Ok(value.clone()),
-                None => Fault::new(format!("{name} is not there")),
+                None => Fault::err(format!("{name} is not there")),
             },
-            Kind::Select { operand, field } => self.select(operand, field),
+            Kind::Select { operand, field } => self.eval_select(operand, field),
             Kind::OptSelect { operand, field } => {
                 let operand = self.eval(operand)?;
                 Ok(optional_field(&operand, |value| {
                     field_of(value, field).cloned()
                 }))
             }
-            Kind::Has { operand, field } => self.has(operand, field),
-            Kind::Index(pair) => self.index(pair),
+            Kind::Has { operand, field } => self.eval_has(operand, field),
+            Kind::Index(pair) => self.eval_index(pair),
             Kind::OptIndex(pair) => {
                 let [operand, key] = pair.as_ref();
                 let (operand, key) = (self.eval(operand)?, self.eval(key)?);
-                Ok(optional_field(&operand, |value| element(value, &key)))
+                Ok(optional_field(&operand, |value| element_of(value, &key)))
             }
             Kind::Not(operand) => Ok(Value::Bool(!self.eval_bool(operand, "!")?)),
             Kind::Negate(operand) => arithmetic::negate(&self.eval(operand)?),
-            Kind::And(terms) => self.logic(terms, false),
-            Kind::Or(terms) => self.logic(terms, true),
+            Kind::And(terms) => self.eval_and_or(terms, false),
+            Kind::Or(terms) => self.eval_and_or(terms, true),
             Kind::If(parts) => {
                 let [condition, then, otherwise] = parts.as_ref();
                 let chosen = if self.eval_bool(condition, "?")? {
@@ -77,15 +77,15 @@ impl Evaluator<'_> {
                 };
                 self.eval(chosen)
             }
-            Kind::Binary(operator, pair) => self.binary(*operator, pair),
-            Kind::List(elements) => self.list(elements),
-            Kind::Map(entries) => self.map(entries),
-            Kind::Fold(fold) => self.fold(fold),
+            Kind::Binary(operator, pair) => self.eval_binary(*operator, pair),
+            Kind::List(elements) => self.eval_list(elements),
+            Kind::Map(entries) => self.eval_map(entries),
+            Kind::Fold(fold) => self.eval_loop(fold),
             Kind::OptMap {
                 operand,
                 body,
                 flat,
-            } => self.opt_map(operand, body, *flat),
+            } => self.eval_opt_map(operand, body, *flat),
             Kind::Call { function, args } => {
                 let args = self.eval_all(args)?;
                 function.call(&args, self.budget)
@@ -94,7 +94,7 @@ impl Evaluator<'_> {
                 operation,
                 args,
                 pattern,
-            } => self.regex(*operation, args, pattern),
+            } => self.eval_regex(*operation, args, pattern),
         }
     }
 
@@ -105,7 +105,7 @@ impl Evaluator<'_> {
     fn eval_bool(&mut self, node: &Node, operator: &str) -> Result<bool, Fault> {
         match self.eval(node)? {
             Value::Bool(b) => Ok(b),
-            other => Fault::new(format!(
+            other => Fault::err(format!(
                 "{operator} needs a bool, and {node} is a {}",
                 other.type_name()
             )),
@@ -114,13 +114,13 @@ impl Evaluator<'_> {
 
     /// Evaluates a chain of `&&` (`decisive` is false) or `||` (`decisive` is true). If one term decides the
     /// result, errors of the others are ignored, whatever their order.
-    fn logic(&mut self, terms: &[Node], decisive: bool) -> Outcome {
+    fn eval_and_or(&mut self, terms: &[Node], decisive: bool) -> EvalResult {
         let mut first_error = None;
         for term in terms {
             match self.eval_bool(term, if decisive { "||" } else { "&&" }) {
                 Ok(value) if value == decisive => return Ok(Value::Bool(decisive)),
                 Ok(_) => {}
-                Err(spent @ Fault::Budget(_)) => return Err(spent),
+                Err(over_budget @ Fault::Budget(_)) => return Err(over_budget),
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }
@@ -139,7 +139,7 @@ fn field_of<'a>(value: &'a Value, field: &str) -> Option<&'a Value> {
 }
 
 /// Looks up `value[key]` in a CEL map or list. `None`: there is no such element.
-fn element(value: &Value, key: &Value) -> Option<Value> {
+fn element_of(value: &Value, key: &Value) -> Option<Value> {
     match value {
         Value::Map(map) => map.get(&Key::of(key)?).cloned(),
         Value::List(items) => match Key::of(key)? {
@@ -158,11 +158,11 @@ fn optional_field(operand: &Value, get: impl Fn(&Value) -> Option<Value>) -> Val
         Value::Optional(inner) => inner.as_deref().and_then(get),
         other => get(other),
     };
-    optional(found)
+    to_optional(found)
 }
 
 /// Wraps the result of a lookup in a CEL optional value. A `null` counts as absent.
-fn optional(found: Option<Value>) -> Value {
+fn to_optional(found: Option<Value>) -> Value {
     let present = found.filter(|value| !matches!(value, Value::Null));
     Value::Optional(present.map(Arc::new))
 }
@@ -174,28 +174,28 @@ fn lookup_in_optional(
     operand: &Node,
     inner: Option<&Value>,
     get: impl Fn(&Value) -> Option<Value>,
-) -> Outcome {
+) -> EvalResult {
     match inner {
-        Some(scalar) if !matches!(scalar, Value::Map(_) | Value::List(_)) => Fault::new(format!(
+        Some(scalar) if !matches!(scalar, Value::Map(_) | Value::List(_)) => Fault::err(format!(
             "{operand} is a {}, which has no fields",
             scalar.type_name()
         )),
-        inner => Ok(optional(inner.and_then(get))),
+        inner => Ok(to_optional(inner.and_then(get))),
     }
 }
 
 impl Evaluator<'_> {
-    fn select(&mut self, operand: &Node, field: &str) -> Outcome {
+    fn eval_select(&mut self, operand: &Node, field: &str) -> EvalResult {
         let value = self.eval(operand)?;
         match &value {
             Value::Map(map) => match map.field(field) {
                 Some(found) => Ok(found.clone()),
-                None => Fault::new(format!("{operand} has no field {field:?}")),
+                None => Fault::err(format!("{operand} has no field {field:?}")),
             },
             Value::Optional(inner) => lookup_in_optional(operand, inner.as_deref(), |inner| {
                 field_of(inner, field).cloned()
             }),
-            other => Fault::new(format!(
+            other => Fault::err(format!(
                 "{operand} is a {}, which has no fields, so no {field:?}",
                 other.type_name()
             )),
@@ -203,36 +203,38 @@ impl Evaluator<'_> {
     }
 
     /// Evaluates the CEL macro `has(operand.field)`.
-    fn has(&mut self, operand: &Node, field: &str) -> Outcome {
+    fn eval_has(&mut self, operand: &Node, field: &str) -> EvalResult {
         match self.eval(operand)? {
             Value::Map(map) => Ok(Value::Bool(map.field(field).is_some())),
             Value::Optional(inner) => Ok(Value::Bool(
                 inner.is_some_and(|inner| field_of(&inner, field).is_some()),
             )),
-            other => Fault::new(format!(
+            other => Fault::err(format!(
                 "has(): {operand} is a {}, which has no fields",
                 other.type_name()
             )),
         }
     }
 
-    fn index(&mut self, pair: &[Node; 2]) -> Outcome {
+    fn eval_index(&mut self, pair: &[Node; 2]) -> EvalResult {
         let [operand, key] = pair;
         let (value, index) = (self.eval(operand)?, self.eval(key)?);
         if let Value::Optional(inner) = &value {
-            return lookup_in_optional(operand, inner.as_deref(), |inner| element(inner, &index));
+            return lookup_in_optional(operand, inner.as_deref(), |inner| {
+                element_of(inner, &index)
+            });
         }
         if !matches!(value, Value::Map(_) | Value::List(_)) {
-            return Fault::new(format!(
+            return Fault::err(format!(
                 "{operand} is a {}, which has no elements",
                 value.type_name()
             ));
         }
-        element(&value, &index)
-            .map_or_else(|| Fault::new(format!("{operand} has no element {key}")), Ok)
+        element_of(&value, &index)
+            .map_or_else(|| Fault::err(format!("{operand} has no element {key}")), Ok)
     }
 
-    fn list(&mut self, elements: &[Element]) -> Outcome {
+    fn eval_list(&mut self, elements: &[Element]) -> EvalResult {
         let mut items = Vec::with_capacity(elements.len());
         for element in elements {
             let value = self.eval(&element.value)?;
@@ -241,14 +243,14 @@ impl Evaluator<'_> {
         Ok(Value::list(items))
     }
 
-    fn map(&mut self, entries: &[Entry]) -> Outcome {
+    fn eval_map(&mut self, entries: &[Entry]) -> EvalResult {
         let mut pairs = Vec::with_capacity(entries.len());
         for entry in entries {
             let key = self.eval(&entry.key)?;
-            let key = map_key(&key)?;
+            let key = to_map_key(&key)?;
             if pairs.iter().any(|(earlier, _)| *earlier == key) {
                 // The message shows the key's expression, since its value may be data that the author may not see.
-                return Fault::new(format!("a map has the key {} twice", entry.key));
+                return Fault::err(format!("a map has the key {} twice", entry.key));
             }
             let value = self.eval(&entry.value)?;
             if let Some(value) = literal_entry(entry.optional, value)? {
@@ -260,22 +262,22 @@ impl Evaluator<'_> {
     }
 }
 
-fn map_key(value: &Value) -> Result<Key, Fault> {
+fn to_map_key(value: &Value) -> Result<Key, Fault> {
     // A whole double can look up an integer key, but CEL doesn't allow it as the key of a new entry.
     let key = Key::of(value).filter(|_| !matches!(value, Value::Double(_)));
     match key {
         Some(key) => Ok(key),
-        None => Fault::new(format!("a {} can be no key", value.type_name())),
+        None => Fault::err(format!("a {} can be no key", value.type_name())),
     }
 }
 
 /// Returns the value that one entry adds to a list or map literal. If the entry is written with `?`, its value must
 /// be optional: its content is added, or nothing if it is absent.
-fn literal_entry(optional: bool, value: Value) -> Result<Option<Value>, Fault> {
-    match (optional, value) {
+fn literal_entry(is_optional: bool, value: Value) -> Result<Option<Value>, Fault> {
+    match (is_optional, value) {
         (false, value) => Ok(Some(value)),
         (true, Value::Optional(inner)) => Ok(inner.map(|inner| inner.as_ref().clone())),
-        (true, other) => Fault::new(format!(
+        (true, other) => Fault::err(format!(
             "? needs an optional value, and this is a {}",
             other.type_name()
         )),
@@ -285,7 +287,7 @@ fn literal_entry(optional: bool, value: Value) -> Result<Option<Value>, Fault> {
 // === operators ===
 
 impl Evaluator<'_> {
-    fn binary(&mut self, operator: Operator, pair: &[Node; 2]) -> Outcome {
+    fn eval_binary(&mut self, operator: Operator, pair: &[Node; 2]) -> EvalResult {
         let (left, right) = (self.eval(&pair[0])?, self.eval(&pair[1])?);
         match operator {
             Operator::Equal => Ok(Value::Bool(equal(&left, &right, self.budget)?)),
@@ -298,16 +300,16 @@ impl Evaluator<'_> {
             | Operator::Subtract
             | Operator::Multiply
             | Operator::Divide
-            | Operator::Modulo => arithmetic::binary(operator, left, &right, self.budget),
+            | Operator::Modulo => arithmetic::apply_operator(operator, left, &right, self.budget),
         }
     }
 
-    fn compare(&mut self, operator: Operator, left: &Value, right: &Value) -> Outcome {
-        let order = match order(left, right, self.budget)? {
+    fn compare(&mut self, operator: Operator, left: &Value, right: &Value) -> EvalResult {
+        let order = match compare_values(left, right, self.budget)? {
             Compared::Order(order) => order,
             Compared::Unordered => return Ok(Value::Bool(false)),
-            Compared::Different => {
-                return Fault::new(format!(
+            Compared::TypeMismatch => {
+                return Fault::err(format!(
                     "{} can't compare a {} and a {}",
                     operator.symbol(),
                     left.type_name(),
@@ -329,12 +331,12 @@ pub(super) enum Compared {
     /// The values have no order, because one of the two numbers is NaN.
     Unordered,
     /// The values are of types that have no common order.
-    Different,
+    TypeMismatch,
 }
 
 /// Compares two values of one type, or two numbers.
-pub(super) fn order(a: &Value, b: &Value, budget: &mut Budget) -> Result<Compared, Fault> {
-    budget.charge(a.weight().min(b.weight()))?;
+pub(super) fn compare_values(a: &Value, b: &Value, budget: &mut Budget) -> Result<Compared, Fault> {
+    budget.charge(a.read_cost().min(b.read_cost()))?;
     Ok(match (a, b) {
         (Value::String(a), Value::String(b)) => Compared::Order(a.cmp(b)),
         (Value::Bytes(a), Value::Bytes(b)) => Compared::Order(a.cmp(b)),
@@ -345,7 +347,7 @@ pub(super) fn order(a: &Value, b: &Value, budget: &mut Budget) -> Result<Compare
             Value::Int(_) | Value::Uint(_) | Value::Double(_),
             Value::Int(_) | Value::Uint(_) | Value::Double(_),
         ) => compare_numbers(a, b).map_or(Compared::Unordered, Compared::Order),
-        _ => Compared::Different,
+        _ => Compared::TypeMismatch,
     })
 }
 
@@ -381,7 +383,7 @@ pub(super) fn equal(a: &Value, b: &Value, budget: &mut Budget) -> Result<bool, F
             all_equal(values, budget)
         }
         _ => Ok(matches!(
-            order(a, b, budget)?,
+            compare_values(a, b, budget)?,
             Compared::Order(Ordering::Equal)
         )),
     }
@@ -415,7 +417,7 @@ pub(super) fn contains(
             Ok(false)
         }
         Value::Map(map) => Ok(Key::of(value).is_some_and(|key| map.get(&key).is_some())),
-        other => Fault::new(format!(
+        other => Fault::err(format!(
             "`in` needs a list or map, and this is a {}",
             other.type_name()
         )),

@@ -21,14 +21,14 @@ use super::{
     value::Value,
 };
 
-pub use convert::plain;
+pub use convert::scalar_text;
 
-type Outcome = Result<Value, Fault>;
-type Run = fn(&[Value], &mut Budget) -> Outcome;
+type EvalResult = Result<Value, Fault>;
+type Implementation = fn(&[Value], &mut Budget) -> EvalResult;
 
 /// Syntax of a function call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Style {
+pub(super) enum CallStyle {
     /// The function is called with its arguments alone: `size(x)`.
     Global,
     /// The function is called on a receiver: `x.size()`.
@@ -37,21 +37,21 @@ pub(super) enum Style {
 
 /// A function that CEL expressions can call. `min_args` and `max_args` bound the number of its arguments, which includes
 /// the receiver.
-struct Entry {
+struct FunctionDef {
     name: &'static str,
-    global: bool,
-    method: bool,
+    is_global: bool,
+    is_method: bool,
     min_args: usize,
     max_args: usize,
-    run: Run,
+    run: Implementation,
 }
 
 /// Creates the table entry of a function that is called without a receiver and takes `min` to `max` arguments.
-const fn global(name: &'static str, min: usize, max: usize, run: Run) -> Entry {
-    Entry {
+const fn global(name: &'static str, min: usize, max: usize, run: Implementation) -> FunctionDef {
+    FunctionDef {
         name,
-        global: true,
-        method: false,
+        is_global: true,
+        is_method: false,
         min_args: min,
         max_args: max,
         run,
@@ -60,18 +60,18 @@ const fn global(name: &'static str, min: usize, max: usize, run: Run) -> Entry {
 
 /// Creates the table entry of a function that is called on a receiver, `x.name()`. `min` and `max` include the
 /// receiver.
-const fn method(name: &'static str, min: usize, max: usize, run: Run) -> Entry {
-    Entry {
+const fn method(name: &'static str, min: usize, max: usize, run: Implementation) -> FunctionDef {
+    FunctionDef {
         name,
-        global: false,
-        method: true,
+        is_global: false,
+        is_method: true,
         min_args: min,
         max_args: max,
         run,
     }
 }
 
-const TABLES: [&[Entry]; 9] = [
+const TABLES: [&[FunctionDef]; 9] = [
     convert::TABLE,
     encode::TABLE,
     format::TABLE,
@@ -88,7 +88,7 @@ const TABLES: [&[Entry]; 9] = [
 #[derive(Clone, Copy)]
 pub(super) struct Function {
     name: &'static str,
-    run: Run,
+    run: Implementation,
 }
 
 impl fmt::Debug for Function {
@@ -102,30 +102,30 @@ impl Function {
         self.name
     }
 
-    pub(super) fn call(self, args: &[Value], budget: &mut Budget) -> Outcome {
+    pub(super) fn call(self, args: &[Value], budget: &mut Budget) -> EvalResult {
         (self.run)(args, budget)
     }
 }
 
-fn entries(style: Style, name: &str) -> impl Iterator<Item = &'static Entry> {
+fn find_overloads(style: CallStyle, name: &str) -> impl Iterator<Item = &'static FunctionDef> {
     TABLES
         .into_iter()
         .flatten()
         .filter(move |entry| entry.name == name)
         .filter(move |entry| match style {
-            Style::Global => entry.global,
-            Style::Method => entry.method,
+            CallStyle::Global => entry.is_global,
+            CallStyle::Method => entry.is_method,
         })
 }
 
 /// Returns whether CEL has a function of this name that is called in this style.
-pub(super) fn exists(style: Style, name: &str) -> bool {
-    entries(style, name).next().is_some()
+pub(super) fn exists(style: CallStyle, name: &str) -> bool {
+    find_overloads(style, name).next().is_some()
 }
 
 /// Creates a call of the function `name`, or says what is wrong with the call.
-pub(super) fn resolve(style: Style, name: &str, args: Vec<Node>) -> Result<Kind, String> {
-    if style == Style::Method {
+pub(super) fn resolve(style: CallStyle, name: &str, args: Vec<Node>) -> Result<Kind, String> {
+    if style == CallStyle::Method {
         let operation = match name {
             "matches" => Some((RegexOperation::Matches, 2)),
             "find" => Some((RegexOperation::Find, 2)),
@@ -133,12 +133,12 @@ pub(super) fn resolve(style: Style, name: &str, args: Vec<Node>) -> Result<Kind,
             _ => None,
         };
         if let Some((operation, max)) = operation {
-            return regex(operation, name, max, args);
+            return regex_call(operation, name, max, args);
         }
     } else if name == "matches" {
-        return regex(RegexOperation::Matches, name, 2, args);
+        return regex_call(RegexOperation::Matches, name, 2, args);
     }
-    let mut overloads = entries(style, name).peekable();
+    let mut overloads = find_overloads(style, name).peekable();
     let Some(first) = overloads.peek().copied() else {
         return Err(unknown_function_message(style, name));
     };
@@ -151,9 +151,12 @@ pub(super) fn resolve(style: Style, name: &str, args: Vec<Node>) -> Result<Kind,
         };
         return Ok(Kind::Call { function, args });
     }
-    let receiver = usize::from(style == Style::Method);
-    let (min, max) = (first.min_args - receiver, first.max_args - receiver);
-    let expected = if max == usize::MAX - receiver {
+    let receiver_count = usize::from(style == CallStyle::Method);
+    let (min, max) = (
+        first.min_args - receiver_count,
+        first.max_args - receiver_count,
+    );
+    let expected = if max == usize::MAX - receiver_count {
         format!("at least {min}")
     } else if min == max {
         min.to_string()
@@ -162,19 +165,19 @@ pub(super) fn resolve(style: Style, name: &str, args: Vec<Node>) -> Result<Kind,
     };
     Err(format!(
         "{name}() takes {expected} arguments, not {}",
-        args.len() - receiver
+        args.len() - receiver_count
     ))
 }
 
-fn unknown_function_message(style: Style, name: &str) -> String {
-    let other = match style {
-        Style::Global => Style::Method,
-        Style::Method => Style::Global,
+fn unknown_function_message(style: CallStyle, name: &str) -> String {
+    let other_style = match style {
+        CallStyle::Global => CallStyle::Method,
+        CallStyle::Method => CallStyle::Global,
     };
-    if exists(other, name) || matches!(name, "find" | "findAll") {
+    if exists(other_style, name) || matches!(name, "find" | "findAll") {
         return match style {
-            Style::Global => format!("{name}() is a method: write value.{name}()"),
-            Style::Method => format!("{name}() is no method: write {name}(value)"),
+            CallStyle::Global => format!("{name}() is a method: write value.{name}()"),
+            CallStyle::Method => format!("{name}() is no method: write {name}(value)"),
         };
     }
     if super::macros::from_name(name).is_some() {
@@ -196,13 +199,13 @@ fn unknown_function_message(style: Style, name: &str) -> String {
 }
 
 /// Builds the call of `matches`, `find` or `findAll`, and compiles its pattern, which must be a string literal.
-fn regex(
+fn regex_call(
     operation: RegexOperation,
     name: &str,
-    max: usize,
+    max_args: usize,
     mut args: Vec<Node>,
 ) -> Result<Kind, String> {
-    if args.len() < 2 || args.len() > max {
+    if args.len() < 2 || args.len() > max_args {
         return Err(format!("{name}() takes a text and a pattern"));
     }
     let Kind::Const(Value::String(text)) = args.remove(1).kind else {
@@ -244,35 +247,39 @@ fn arg(args: &[Value], index: usize) -> &Value {
 }
 
 fn wrong_argument<T>(function: &str, wanted: &str, got: &Value) -> Result<T, Fault> {
-    Fault::new(format!(
+    Fault::err(format!(
         "{function}() takes {wanted}, not a {}",
         got.type_name()
     ))
 }
 
-fn text<'a>(function: &str, args: &'a [Value], index: usize) -> Result<&'a Arc<str>, Fault> {
+fn text_arg<'a>(function: &str, args: &'a [Value], index: usize) -> Result<&'a Arc<str>, Fault> {
     match arg(args, index) {
         Value::String(text) => Ok(text),
         other => wrong_argument(function, "a text", other),
     }
 }
 
-fn int(function: &str, args: &[Value], index: usize) -> Result<i64, Fault> {
+fn int_arg(function: &str, args: &[Value], index: usize) -> Result<i64, Fault> {
     match arg(args, index) {
         Value::Int(int) => Ok(*int),
         Value::Uint(uint) => i64::try_from(*uint)
-            .or_else(|_too_large| Fault::new(format!("{function}(): {uint} is too large"))),
+            .or_else(|_too_large| Fault::err(format!("{function}(): {uint} is too large"))),
         other => wrong_argument(function, "an integer", other),
     }
 }
 
-fn list<'a>(function: &str, args: &'a [Value], index: usize) -> Result<&'a Arc<Vec<Value>>, Fault> {
+fn list_arg<'a>(
+    function: &str,
+    args: &'a [Value],
+    index: usize,
+) -> Result<&'a Arc<Vec<Value>>, Fault> {
     match arg(args, index) {
         Value::List(items) => Ok(items),
         other => wrong_argument(function, "a list", other),
     }
 }
 
-fn length(count: usize) -> Value {
+fn usize_to_value(count: usize) -> Value {
     Value::Int(i64::try_from(count).unwrap_or(i64::MAX))
 }

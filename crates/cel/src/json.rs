@@ -20,25 +20,25 @@ pub const DEPTH: usize = 64;
 /// Remaining limits while a document is read: levels of nesting, and number of values.
 #[derive(Clone, Copy, Debug)]
 struct Limits {
-    depth: usize,
-    values: usize,
+    depth_left: usize,
+    values_left: usize,
 }
 
 impl Limits {
     /// Enters an array or object, and fails if the nesting gets too deep. The caller must call [`Self::leave`] later.
-    fn enter(&mut self) -> Result<(), &'static str> {
-        let left = self.depth.checked_sub(1);
-        self.depth = left.ok_or("more arrays and objects within each other than are read")?;
+    fn enter_level(&mut self) -> Result<(), &'static str> {
+        let left = self.depth_left.checked_sub(1);
+        self.depth_left = left.ok_or("more arrays and objects within each other than are read")?;
         Ok(())
     }
 
-    const fn leave(&mut self) {
-        self.depth += 1;
+    const fn leave_level(&mut self) {
+        self.depth_left += 1;
     }
 
     fn count_value(&mut self) -> Result<(), &'static str> {
-        self.values = self
-            .values
+        self.values_left = self
+            .values_left
             .checked_sub(1)
             .ok_or("more values than are read")?;
         Ok(())
@@ -52,7 +52,14 @@ impl Limits {
 /// # Errors
 /// The text is no JSON document, or exceeds one of the two limits.
 pub fn from_json(text: &str, depth: usize, values: usize) -> serde_json::Result<Value> {
-    read(text, &mut Limits { depth, values }, Build)
+    read(
+        text,
+        &mut Limits {
+            depth_left: depth,
+            values_left: values,
+        },
+        Build,
+    )
 }
 
 /// Checks whether [`from_json`] accepts a text. It runs the same code, and builds no value.
@@ -60,30 +67,37 @@ pub fn from_json(text: &str, depth: usize, values: usize) -> serde_json::Result<
 /// # Errors
 /// The text is no JSON document, or exceeds one of the two limits.
 pub fn check_json(text: &str, depth: usize, values: usize) -> serde_json::Result<()> {
-    read(text, &mut Limits { depth, values }, Discard)
+    read(
+        text,
+        &mut Limits {
+            depth_left: depth,
+            values_left: values,
+        },
+        Discard,
+    )
 }
 
 /// Decodes a JSON text within the budget of an expression. Each value costs one unit, in addition to reading the
 /// text.
 pub(super) fn decode(text: &str, budget: &mut Budget) -> Result<Value, Fault> {
     budget.charge_bytes(text.len())?;
-    let values = budget.remaining();
+    let max_values = budget.remaining();
     let mut limits = Limits {
-        depth: DEPTH,
-        values,
+        depth_left: DEPTH,
+        values_left: max_values,
     };
     let result = read(text, &mut limits, Build);
     // If the reader ran out of values, one extra unit is charged, so that the error is `Fault::Budget`.
-    let spent = values - limits.values;
-    budget.charge(spent + usize::from(result.is_err() && limits.values == 0))?;
-    result.or_else(|error| Fault::new(format!("json.decode(): the text is no JSON: {error}")))
+    let values_read = max_values - limits.values_left;
+    budget.charge(values_read + usize::from(result.is_err() && limits.values_left == 0))?;
+    result.or_else(|error| Fault::err(format!("json.decode(): the text is no JSON: {error}")))
 }
 
 /// Parses JSON with `serde_json`, and after a syntax error again with the reader that tolerates common mistakes.
 fn read<M: JsonSink>(text: &str, limits: &mut Limits, sink: M) -> serde_json::Result<M::Out> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let initial = *limits;
-    let error = match strict(text, limits, sink) {
+    let error = match read_strict(text, limits, sink) {
         Ok(document) => return Ok(document),
         Err(error) => error,
     };
@@ -93,7 +107,7 @@ fn read<M: JsonSink>(text: &str, limits: &mut Limits, sink: M) -> serde_json::Re
     }
     *limits = initial;
     tolerant::read(text, limits, sink).map_err(|tolerant_error| {
-        if tolerant_error.follows_tolerated {
+        if tolerant_error.after_tolerated_mistake {
             de::Error::custom(tolerant_error)
         } else {
             error
@@ -101,9 +115,13 @@ fn read<M: JsonSink>(text: &str, limits: &mut Limits, sink: M) -> serde_json::Re
     })
 }
 
-fn strict<M: JsonSink>(text: &str, limits: &mut Limits, sink: M) -> serde_json::Result<M::Out> {
+fn read_strict<M: JsonSink>(
+    text: &str,
+    limits: &mut Limits,
+    sink: M,
+) -> serde_json::Result<M::Out> {
     let mut reader = serde_json::Deserializer::from_str(text);
-    let document = Seed { limits, sink }.deserialize(&mut reader)?;
+    let document = ValueSeed { limits, sink }.deserialize(&mut reader)?;
     reader.end()?;
     Ok(document)
 }
@@ -174,22 +192,22 @@ impl JsonSink for Discard {
     fn map(self, (): ()) {}
 }
 
-struct Seed<'l, M> {
+struct ValueSeed<'l, M> {
     limits: &'l mut Limits,
     sink: M,
 }
 
-impl<M: JsonSink> Seed<'_, M> {
+impl<M: JsonSink> ValueSeed<'_, M> {
     /// Returns the seed for a nested JSON value, which shares the remaining limits with this one.
-    fn next(&mut self) -> Seed<'_, M> {
-        Seed {
+    fn reborrow(&mut self) -> ValueSeed<'_, M> {
+        ValueSeed {
             limits: &mut *self.limits,
             sink: self.sink,
         }
     }
 }
 
-impl<'de, M: JsonSink> DeserializeSeed<'de> for Seed<'_, M> {
+impl<'de, M: JsonSink> DeserializeSeed<'de> for ValueSeed<'_, M> {
     type Value = M::Out;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<M::Out, D::Error> {
@@ -198,7 +216,7 @@ impl<'de, M: JsonSink> DeserializeSeed<'de> for Seed<'_, M> {
     }
 }
 
-impl<'de, M: JsonSink> Visitor<'de> for Seed<'_, M> {
+impl<'de, M: JsonSink> Visitor<'de> for ValueSeed<'_, M> {
     type Value = M::Out;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -232,31 +250,31 @@ impl<'de, M: JsonSink> Visitor<'de> for Seed<'_, M> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<M::Out, A::Error> {
-        self.limits.enter().map_err(de::Error::custom)?;
+        self.limits.enter_level().map_err(de::Error::custom)?;
         let mut list = M::List::default();
-        while let Some(item) = items.next_element_seed(self.next())? {
+        while let Some(item) = items.next_element_seed(self.reborrow())? {
             self.sink.push(&mut list, item);
         }
-        self.limits.leave();
+        self.limits.leave_level();
         Ok(self.sink.list(list))
     }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut entries: A) -> Result<M::Out, A::Error> {
-        self.limits.enter().map_err(de::Error::custom)?;
+        self.limits.enter_level().map_err(de::Error::custom)?;
         let mut map = M::Map::default();
-        while let Some(key) = entries.next_key_seed(Name)? {
-            let item = entries.next_value_seed(self.next())?;
+        while let Some(key) = entries.next_key_seed(FieldNameSeed)? {
+            let item = entries.next_value_seed(self.reborrow())?;
             self.sink.insert(&mut map, &key, item);
         }
-        self.limits.leave();
+        self.limits.leave_level();
         Ok(self.sink.map(map))
     }
 }
 
 /// Deserializes the name of a JSON object's field. The name is borrowed from the document if it has no escapes.
-struct Name;
+struct FieldNameSeed;
 
-impl<'de> DeserializeSeed<'de> for Name {
+impl<'de> DeserializeSeed<'de> for FieldNameSeed {
     type Value = std::borrow::Cow<'de, str>;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
@@ -264,7 +282,7 @@ impl<'de> DeserializeSeed<'de> for Name {
     }
 }
 
-impl<'de> Visitor<'de> for Name {
+impl<'de> Visitor<'de> for FieldNameSeed {
     type Value = std::borrow::Cow<'de, str>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -287,15 +305,14 @@ impl<'de> Visitor<'de> for Name {
 /// The budget is spent. A small expression can make a value that is small in memory, because its parts are shared,
 /// and large as JSON.
 pub fn to_json(value: &Value, budget: &mut Budget) -> Result<Json, Fault> {
-    budget.charge(1 + value.weight())?;
+    budget.charge(1 + value.read_cost())?;
     Ok(match value {
         Value::Null | Value::Optional(None) => Json::Null,
         Value::Bool(bool) => Json::Bool(*bool),
         Value::Int(int) => Json::from(*int),
         Value::Uint(uint) => Json::from(*uint),
-        Value::Double(double) => {
-            serde_json::Number::from_f64(*double).map_or_else(|| text_of(value), Json::Number)
-        }
+        Value::Double(double) => serde_json::Number::from_f64(*double)
+            .map_or_else(|| to_json_string(value), Json::Number),
         Value::String(text) => Json::String(text.to_string()),
         Value::Bytes(bytes) => Json::String(general_purpose::STANDARD.encode(bytes)),
         Value::List(items) => {
@@ -309,12 +326,12 @@ pub fn to_json(value: &Value, budget: &mut Budget) -> Result<Json, Fault> {
                 .collect();
             Json::Object(entries?)
         }
-        Value::Timestamp(_) | Value::Duration(_) => text_of(value),
+        Value::Timestamp(_) | Value::Duration(_) => to_json_string(value),
         Value::Optional(Some(inner)) => to_json(inner, budget)?,
         Value::Type(name) => Json::String((*name).to_owned()),
     })
 }
 
-fn text_of(value: &Value) -> Json {
-    functions::plain(value).map_or(Json::Null, Json::String)
+fn to_json_string(value: &Value) -> Json {
+    functions::scalar_text(value).map_or(Json::Null, Json::String)
 }

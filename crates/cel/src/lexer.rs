@@ -13,7 +13,7 @@ pub(super) struct Token {
 pub(super) enum Kind {
     Ident(Arc<str>),
     /// A field name in backticks, which is allowed only after a dot.
-    Quoted(Arc<str>),
+    QuotedIdent(Arc<str>),
     /// Decimal or hexadecimal digits. Whether the number fits into 64 bits depends on the sign before it.
     Int {
         digits: Box<str>,
@@ -24,7 +24,7 @@ pub(super) enum Kind {
     String(Arc<str>),
     Bytes(Arc<[u8]>),
     /// An operator or bracket.
-    Mark(&'static str),
+    Symbol(&'static str),
     End,
 }
 
@@ -36,19 +36,19 @@ pub(super) struct SyntaxError {
 }
 
 /// Operators and brackets. Longer ones come first, so that `<=` is not read as `<` and `=`.
-const MARKS: [&str; 27] = [
+const SYMBOLS: [&str; 27] = [
     "&&", "||", "==", "!=", "<=", ">=", "<", ">", "+", "-", "*", "/", "%", "!", "?", ":", ".", ",",
     "(", ")", "[", "]", "{", "}", "=", "&", "|",
 ];
 
-pub(super) fn tokens(text: &str) -> Result<Vec<Token>, SyntaxError> {
+pub(super) fn tokenize(text: &str) -> Result<Vec<Token>, SyntaxError> {
     let mut lexer = Lexer { text, offset: 0 };
     let mut tokens = Vec::new();
     loop {
-        let token = lexer.next()?;
-        let end = token.kind == Kind::End;
+        let token = lexer.next_token()?;
+        let is_end = token.kind == Kind::End;
         tokens.push(token);
-        if end {
+        if is_end {
             return Ok(tokens);
         }
     }
@@ -64,21 +64,24 @@ impl<'a> Lexer<'a> {
         self.text.get(self.offset..).unwrap_or_default()
     }
 
-    fn error<T>(&self, at: usize, message: impl Into<String>) -> Result<T, SyntaxError> {
+    fn error<T>(&self, offset: usize, message: impl Into<String>) -> Result<T, SyntaxError> {
         Err(SyntaxError {
-            offset: at.min(self.text.len()),
+            offset: offset.min(self.text.len()),
             message: message.into(),
         })
     }
 
-    fn next(&mut self) -> Result<Token, SyntaxError> {
-        self.skip_blanks();
-        let at = self.offset;
-        let kind = self.kind()?;
-        Ok(Token { offset: at, kind })
+    fn next_token(&mut self) -> Result<Token, SyntaxError> {
+        self.skip_space_and_comments();
+        let start = self.offset;
+        let kind = self.read_token_kind()?;
+        Ok(Token {
+            offset: start,
+            kind,
+        })
     }
 
-    fn skip_blanks(&mut self) {
+    fn skip_space_and_comments(&mut self) {
         loop {
             let rest = self.rest();
             let trimmed = rest.trim_start_matches([' ', '\t', '\n', '\r', '\u{c}']);
@@ -90,14 +93,14 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    fn kind(&mut self) -> Result<Kind, SyntaxError> {
+    fn read_token_kind(&mut self) -> Result<Kind, SyntaxError> {
         let rest = self.rest();
         let mut chars = rest.chars();
         let Some(first) = chars.next() else {
             return Ok(Kind::End);
         };
         let second = chars.next();
-        if let Some(kind) = self.quoted_text()? {
+        if let Some(kind) = self.read_string_literal()? {
             return Ok(kind);
         }
         if first.is_ascii_alphabetic() || first == '_' {
@@ -107,66 +110,68 @@ impl<'a> Lexer<'a> {
             self.offset += end;
             return Ok(Kind::Ident(Arc::from(rest.get(..end).unwrap_or_default())));
         }
-        let fraction = first == '.' && second.is_some_and(|c| c.is_ascii_digit());
-        if first.is_ascii_digit() || fraction {
-            return self.number();
+        let starts_fraction = first == '.' && second.is_some_and(|c| c.is_ascii_digit());
+        if first.is_ascii_digit() || starts_fraction {
+            return self.read_number();
         }
         if first == '`' {
-            return self.backticks();
+            return self.read_quoted_ident();
         }
-        match MARKS.iter().find(|mark| rest.starts_with(**mark)) {
+        match SYMBOLS.iter().find(|symbol| rest.starts_with(**symbol)) {
             Some(&single @ ("=" | "&" | "|")) => self.error(
                 self.offset,
                 format!("a single {single:?} means nothing here: write {single}{single}"),
             ),
-            Some(mark) => {
-                self.offset += mark.len();
-                Ok(Kind::Mark(mark))
+            Some(symbol) => {
+                self.offset += symbol.len();
+                Ok(Kind::Symbol(symbol))
             }
             None => self.error(self.offset, format!("unexpected character {first:?}")),
         }
     }
 
-    fn backticks(&mut self) -> Result<Kind, SyntaxError> {
+    fn read_quoted_ident(&mut self) -> Result<Kind, SyntaxError> {
         let name = self.rest().get(1..).unwrap_or_default();
         let Some(end) = name.find('`').filter(|end| *end > 0) else {
             return self.error(self.offset, "a name in backticks doesn't end");
         };
         self.offset += end + 2;
-        Ok(Kind::Quoted(Arc::from(name.get(..end).unwrap_or_default())))
+        Ok(Kind::QuotedIdent(Arc::from(
+            name.get(..end).unwrap_or_default(),
+        )))
     }
 
-    fn number(&mut self) -> Result<Kind, SyntaxError> {
-        let at = self.offset;
+    fn read_number(&mut self) -> Result<Kind, SyntaxError> {
+        let start = self.offset;
         let rest = self.rest();
         let hex = rest.strip_prefix("0x").or_else(|| rest.strip_prefix("0X"));
         let (digits, radix) = match hex {
-            Some(hex) => (leading(hex, |c| c.is_ascii_hexdigit()), 16),
-            None => (leading(rest, |c| c.is_ascii_digit()), 10),
+            Some(hex) => (prefix_while(hex, |c| c.is_ascii_hexdigit()), 16),
+            None => (prefix_while(rest, |c| c.is_ascii_digit()), 10),
         };
         if hex.is_some() && digits.is_empty() {
-            return self.error(at, "a hexadecimal number without digits");
+            return self.error(start, "a hexadecimal number without digits");
         }
         let mut length = digits.len() + if hex.is_some() { 2 } else { 0 };
         let mut is_double = false;
         if hex.is_none() {
-            let tail = fraction_and_exponent(rest.get(length..).unwrap_or_default());
-            is_double = tail > 0;
-            length += tail;
+            let suffix_len = float_suffix_len(rest.get(length..).unwrap_or_default());
+            is_double = suffix_len > 0;
+            length += suffix_len;
         }
         let text = rest.get(..length).unwrap_or_default();
         self.offset += length;
         let kind = if is_double {
             match text.parse::<f64>() {
                 Ok(d) if d.is_finite() => Kind::Double(d),
-                Ok(_) | Err(_) => return self.error(at, format!("{text} is no double")),
+                Ok(_) | Err(_) => return self.error(start, format!("{text} is no double")),
             }
         } else if self.rest().starts_with(['u', 'U']) {
             self.offset += 1;
             match u64::from_str_radix(digits, radix) {
                 Ok(u) => Kind::Uint(u),
                 Err(_too_large) => {
-                    return self.error(at, format!("{text}u is more than 64 bits hold"));
+                    return self.error(start, format!("{text}u is more than 64 bits hold"));
                 }
             }
         } else {
@@ -179,17 +184,17 @@ impl<'a> Lexer<'a> {
             .rest()
             .starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_')
         {
-            return self.error(at, "a number is followed by a letter or digit");
+            return self.error(start, "a number is followed by a letter or digit");
         }
         Ok(kind)
     }
 
     /// Reads a CEL string or bytes literal with its prefix, such as `b'…'`. Returns `None` if the next token is no
     /// such literal.
-    fn quoted_text(&mut self) -> Result<Option<Kind>, SyntaxError> {
+    fn read_string_literal(&mut self) -> Result<Option<Kind>, SyntaxError> {
         let start = self.offset;
         let rest = self.rest();
-        let prefix = leading(rest, |c| matches!(c, 'r' | 'R' | 'b' | 'B'));
+        let prefix = prefix_while(rest, |c| matches!(c, 'r' | 'R' | 'b' | 'B'));
         let after_prefix = rest.get(prefix.len()..).unwrap_or_default();
         let lower = prefix.to_ascii_lowercase();
         if !after_prefix.starts_with(['"', '\''])
@@ -197,28 +202,28 @@ impl<'a> Lexer<'a> {
         {
             return Ok(None);
         }
-        let raw = lower.contains('r');
-        let bytes = lower.contains('b');
+        let is_raw = lower.contains('r');
+        let is_bytes = lower.contains('b');
         let delimiter = ["\"\"\"", "'''", "\"", "'"]
             .into_iter()
             .find(|delimiter| after_prefix.starts_with(delimiter))
             .unwrap_or("\"");
         let inner = after_prefix.get(delimiter.len()..).unwrap_or_default();
-        let Some(end) = text_end(inner, delimiter, raw) else {
+        let Some(end) = find_closing_quote(inner, delimiter, is_raw) else {
             return self.error(start, "a text doesn't end: its closing quote is missing");
         };
         let content = inner.get(..end).unwrap_or_default();
-        let content_at = start + prefix.len() + delimiter.len();
-        self.offset = content_at + end + delimiter.len();
-        let unescaped = if raw {
+        let content_start = start + prefix.len() + delimiter.len();
+        self.offset = content_start + end + delimiter.len();
+        let unescaped = if is_raw {
             content.as_bytes().to_vec()
         } else {
-            super::escapes::unescape(content, bytes).map_err(|error| SyntaxError {
-                offset: content_at + error.offset,
+            super::escapes::unescape(content, is_bytes).map_err(|error| SyntaxError {
+                offset: content_start + error.offset,
                 message: error.message,
             })?
         };
-        if bytes {
+        if is_bytes {
             return Ok(Some(Kind::Bytes(Arc::from(unescaped))));
         }
         match String::from_utf8(unescaped) {
@@ -228,16 +233,16 @@ impl<'a> Lexer<'a> {
     }
 }
 
-fn leading(text: &str, wanted: impl Fn(char) -> bool) -> &str {
+fn prefix_while(text: &str, wanted: impl Fn(char) -> bool) -> &str {
     let end = text.find(|c| !wanted(c)).unwrap_or(text.len());
     text.get(..end).unwrap_or_default()
 }
 
 /// Returns the length of the fraction and exponent, such as `.5e-3`, at the start of `text`, or 0 if there is none.
-fn fraction_and_exponent(text: &str) -> usize {
+fn float_suffix_len(text: &str) -> usize {
     let mut length = 0;
     if let Some(fraction) = text.strip_prefix('.') {
-        let digits = leading(fraction, |c| c.is_ascii_digit());
+        let digits = prefix_while(fraction, |c| c.is_ascii_digit());
         if digits.is_empty() {
             return 0;
         }
@@ -246,7 +251,7 @@ fn fraction_and_exponent(text: &str) -> usize {
     let rest = text.get(length..).unwrap_or_default();
     if let Some(exponent) = rest.strip_prefix(['e', 'E']) {
         let unsigned = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
-        let digits = leading(unsigned, |c| c.is_ascii_digit());
+        let digits = prefix_while(unsigned, |c| c.is_ascii_digit());
         if !digits.is_empty() {
             length += 1 + (exponent.len() - unsigned.len()) + digits.len();
         }
@@ -255,7 +260,7 @@ fn fraction_and_exponent(text: &str) -> usize {
 }
 
 /// Returns the position of the quotes that close a string literal. `inner` is the text after the opening quotes.
-fn text_end(inner: &str, delimiter: &str, raw: bool) -> Option<usize> {
+fn find_closing_quote(inner: &str, delimiter: &str, raw: bool) -> Option<usize> {
     let mut chars = inner.char_indices();
     while let Some((at, c)) = chars.next() {
         if inner.get(at..)?.starts_with(delimiter) {

@@ -35,11 +35,11 @@ mod value;
 use std::sync::Arc;
 
 pub use budget::{Budget, Fault};
-pub use functions::plain;
+pub use functions::scalar_text;
 pub use json::{DEPTH, check_json, from_json, to_json};
 pub use lookups::Lookup;
 pub use types::{Schema, Type};
-pub use value::{Key, Map, Value, whole};
+pub use value::{Key, Map, Value, exact_i64};
 
 /// Maximum length of an expression in bytes, the same as in `api::limits`. The longest expression in the files of
 /// `examples/` has some 200 bytes.
@@ -236,7 +236,8 @@ impl Program {
                 message: format!("longer than {MAX_LENGTH} bytes"),
             });
         }
-        let tree = parser::parse(text, scope, Vec::new()).map_err(|error| locate(text, error))?;
+        let tree = parser::parse(text, scope, Vec::new())
+            .map_err(|error| with_line_and_column(text, error))?;
         let mut uses = Scope::default();
         tree.visit_variables(&mut |variable| uses = uses.with(variable));
         Ok(Self { tree, uses })
@@ -260,7 +261,7 @@ impl Program {
 }
 
 /// Converts the byte offset of a syntax error to a line and a column.
-fn locate(text: &str, error: lexer::SyntaxError) -> SyntaxError {
+fn with_line_and_column(text: &str, error: lexer::SyntaxError) -> SyntaxError {
     let before = text.get(..error.offset).unwrap_or(text);
     let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
     SyntaxError {
@@ -269,6 +270,10 @@ fn locate(text: &str, error: lexer::SyntaxError) -> SyntaxError {
         message: error.message,
     }
 }
+
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{exact_i64 as whole, scalar_text as plain};
 
 #[cfg(test)]
 mod tests;

@@ -28,16 +28,16 @@ impl Program {
     #[must_use]
     pub fn lookups(&self) -> Vec<Lookup> {
         let mut lookups = Vec::new();
-        visit(&self.tree, true, &mut lookups);
+        collect_lookups(&self.tree, true, &mut lookups);
         lookups
     }
 
     /// Returns the constant strings that can be the expression's result, such as `high` and `low` of `body.open ?
     /// 'high' : 'low'`. The bool says whether there is no other result.
     #[must_use]
-    pub fn outcomes(&self) -> (Vec<Arc<str>>, bool) {
+    pub fn constant_results(&self) -> (Vec<Arc<str>>, bool) {
         let mut texts = Vec::new();
-        let is_complete = outcomes(&self.tree, &mut texts);
+        let is_complete = collect_constant_results(&self.tree, &mut texts);
         (texts, is_complete)
     }
 
@@ -89,9 +89,9 @@ fn never_lists(node: &Node) -> bool {
 }
 
 /// Returns the variable and the field names if the node is an access such as `body.a.b`.
-fn path(node: &Node) -> Option<(Variable, Vec<Arc<str>>)> {
+fn access_path(node: &Node) -> Option<(Variable, Vec<Arc<str>>)> {
     let (operand, name) = match &node.kind {
-        Kind::Root(variable) => return Some((*variable, Vec::new())),
+        Kind::Variable(variable) => return Some((*variable, Vec::new())),
         Kind::Select { operand, field }
         | Kind::OptSelect { operand, field }
         | Kind::Has { operand, field } => (&**operand, field),
@@ -107,71 +107,74 @@ fn path(node: &Node) -> Option<(Variable, Vec<Arc<str>>)> {
         },
         _ => return None,
     };
-    let (variable, mut names) = path(operand)?;
+    let (variable, mut names) = access_path(operand)?;
     names.push(Arc::clone(name));
     Some((variable, names))
 }
 
 /// Collects the accesses to variables, such as `body.a.b`, in a node and its children. `is_required` is true if the
 /// whole expression fails when this node fails.
-fn visit(node: &Node, needed: bool, lookups: &mut Vec<Lookup>) {
-    if let Some((variable, path)) = path(node).filter(|(_, path)| !path.is_empty()) {
-        let fails = matches!(node.kind, Kind::Select { .. } | Kind::Index(_));
+fn collect_lookups(node: &Node, is_required: bool, lookups: &mut Vec<Lookup>) {
+    if let Some((variable, path)) = access_path(node).filter(|(_, path)| !path.is_empty()) {
+        let fails_if_missing = matches!(node.kind, Kind::Select { .. } | Kind::Index(_));
         lookups.push(Lookup {
             variable,
             path,
-            needed: needed && fails,
+            needed: is_required && fails_if_missing,
             compared: Vec::new(),
         });
     }
     match &node.kind {
         Kind::If(parts) => {
             let [condition, then, otherwise] = &**parts;
-            visit(condition, needed, lookups);
-            visit(then, false, lookups);
-            visit(otherwise, false, lookups);
+            collect_lookups(condition, is_required, lookups);
+            collect_lookups(then, false, lookups);
+            collect_lookups(otherwise, false, lookups);
         }
         // No term of `&&` or `||` is required: its error is ignored if another term decides the result.
         Kind::And(terms) | Kind::Or(terms) => {
             for term in terms {
-                visit(term, false, lookups);
+                collect_lookups(term, false, lookups);
             }
         }
         Kind::Fold(fold) => {
-            visit(&fold.range, needed, lookups);
+            collect_lookups(&fold.collection, is_required, lookups);
             fold.filter
                 .iter()
-                .for_each(|filter| visit(filter, false, lookups));
-            visit(&fold.body, false, lookups);
+                .for_each(|filter| collect_lookups(filter, false, lookups));
+            collect_lookups(&fold.body, false, lookups);
         }
         Kind::OptMap { operand, body, .. } => {
-            visit(operand, needed, lookups);
-            visit(body, false, lookups);
+            collect_lookups(operand, is_required, lookups);
+            collect_lookups(body, false, lookups);
         }
         Kind::Binary(operator, pair) => {
             let [left, right] = &**pair;
-            for (one, other) in [(left, right), (right, left)] {
-                let at = lookups.len();
-                visit(one, needed, lookups);
+            for (side, other) in [(left, right), (right, left)] {
+                let first_new = lookups.len();
+                collect_lookups(side, is_required, lookups);
                 // A node's lookup is pushed before those of its children, so the first new one is the operand's.
-                if let Some(lookup) = lookups.get_mut(at).filter(|_| path(one).is_some()) {
-                    lookup.compared = collect_texts(*operator, other);
+                if let Some(lookup) = lookups
+                    .get_mut(first_new)
+                    .filter(|_| access_path(side).is_some())
+                {
+                    lookup.compared = compared_strings(*operator, other);
                 }
             }
         }
-        _ => node.children(&mut |child| visit(child, needed, lookups)),
+        _ => node.for_each_child(&mut |child| collect_lookups(child, is_required, lookups)),
     }
 }
 
 /// Returns the string literals in `node` if it is an operand of `==` or `!=`, or the list of an `in`.
-fn collect_texts(operator: Operator, node: &Node) -> Vec<Arc<str>> {
+fn compared_strings(operator: Operator, node: &Node) -> Vec<Arc<str>> {
     match (operator, &node.kind) {
         (Operator::Equal | Operator::NotEqual, Kind::Const(Value::String(text))) => {
             vec![Arc::clone(text)]
         }
         (Operator::In, Kind::List(elements)) => elements
             .iter()
-            .flat_map(|element| collect_texts(Operator::Equal, &element.value))
+            .flat_map(|element| compared_strings(Operator::Equal, &element.value))
             .collect(),
         _ => Vec::new(),
     }
@@ -179,7 +182,7 @@ fn collect_texts(operator: Operator, node: &Node) -> Vec<Arc<str>> {
 
 /// Adds to `texts` the constant texts that a part of a CEL expression can give, such as `high` and `low`
 /// for `x ? 'high' : 'low'`. Returns false if this part can give other values, too.
-fn outcomes(node: &Node, texts: &mut Vec<Arc<str>>) -> bool {
+fn collect_constant_results(node: &Node, texts: &mut Vec<Arc<str>>) -> bool {
     match &node.kind {
         Kind::Const(Value::String(text)) => {
             texts.push(Arc::clone(text));
@@ -187,10 +190,18 @@ fn outcomes(node: &Node, texts: &mut Vec<Arc<str>>) -> bool {
         }
         Kind::If(parts) => {
             let [_, then, otherwise] = &**parts;
-            let then = outcomes(then, texts);
-            outcomes(otherwise, texts) && then
+            let then = collect_constant_results(then, texts);
+            collect_constant_results(otherwise, texts) && then
         }
         _ => false,
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Program {
+    pub fn outcomes(&self) -> (Vec<Arc<str>>, bool) {
+        self.constant_results()
     }
 }
 
@@ -278,7 +289,9 @@ mod tests {
     #[test]
     fn constant_outcomes_are_found() {
         let outcomes = |text: &str| {
-            let (texts, all) = Program::compile(text, Scope::REQUEST).unwrap().outcomes();
+            let (texts, all) = Program::compile(text, Scope::REQUEST)
+                .unwrap()
+                .constant_results();
             (texts.join(" "), all)
         };
         assert_eq!(outcomes("'hihg'"), ("hihg".to_owned(), true));

@@ -34,32 +34,37 @@ pub(super) fn from_name(name: &str) -> Option<Macro> {
 
 impl Parser {
     /// Parses the arguments of a macro call, after its opening parenthesis.
-    pub(super) fn macro_call(
+    pub(super) fn parse_macro_call(
         &mut self,
         receiver: Node,
-        found: Macro,
+        macro_kind: Macro,
         name: &str,
     ) -> Result<Node, SyntaxError> {
-        match found {
-            Macro::OptMap { flat } => self.opt_map(receiver, flat),
-            Macro::Fold(kind) => self.fold(receiver, kind, name),
+        match macro_kind {
+            Macro::OptMap { flat } => self.parse_opt_map(receiver, flat),
+            Macro::Fold(kind) => self.parse_loop(receiver, kind, name),
         }
     }
 
     /// Parses the arguments of a macro that loops: one or two variables, an optional filter, and the body.
-    fn fold(&mut self, receiver: Node, kind: FoldKind, name: &str) -> Result<Node, SyntaxError> {
+    fn parse_loop(
+        &mut self,
+        receiver: Node,
+        kind: FoldKind,
+        name: &str,
+    ) -> Result<Node, SyntaxError> {
         let outer_locals = self.locals.len();
         self.declare_variable(name)?;
-        let always_two = name.starts_with("transform");
-        let never_two = matches!(name, "map" | "filter");
+        let needs_two_vars = name.starts_with("transform");
+        let takes_one_var = matches!(name, "map" | "filter");
         // The other macros take one variable or two, as in `all(index, value, predicate)`.
-        let two = always_two || (!never_two && self.name_and_comma());
-        if two {
+        let has_two_vars = needs_two_vars || (!takes_one_var && self.is_at_name_and_comma());
+        if has_two_vars {
             self.declare_variable(name)?;
         }
-        let mut parts = vec![self.expression()?];
+        let mut parts = vec![self.parse_expression()?];
         if matches!(name, "map" | "transformList" | "transformMap") && self.eat(",") {
-            parts.push(self.expression()?);
+            parts.push(self.parse_expression()?);
         }
         self.expect(")")?;
         self.locals.truncate(outer_locals);
@@ -69,8 +74,8 @@ impl Parser {
         };
         let fold = Fold {
             kind,
-            range: receiver,
-            has_two_variables: two,
+            collection: receiver,
+            has_two_variables: has_two_vars,
             filter,
             body,
         };
@@ -81,10 +86,10 @@ impl Parser {
     }
 
     /// Parses the arguments of `optMap(x, body)`, or of `optFlatMap` if `flat`.
-    fn opt_map(&mut self, receiver: Node, flat: bool) -> Result<Node, SyntaxError> {
+    fn parse_opt_map(&mut self, receiver: Node, flat: bool) -> Result<Node, SyntaxError> {
         let outer_locals = self.locals.len();
         self.declare_variable("optMap")?;
-        let body = self.expression()?;
+        let body = self.parse_expression()?;
         self.expect(")")?;
         self.locals.truncate(outer_locals);
         Ok(Node {
@@ -97,14 +102,14 @@ impl Parser {
         })
     }
 
-    fn name_and_comma(&self) -> bool {
-        matches!(self.peek(), lexer::Kind::Ident(_)) && self.comma_follows()
+    fn is_at_name_and_comma(&self) -> bool {
+        matches!(self.peek(), lexer::Kind::Ident(_)) && self.is_comma_after_next()
     }
 
     /// Parses the name of a loop variable and the comma behind it, and declares the variable.
     fn declare_variable(&mut self, macro_name: &str) -> Result<(), SyntaxError> {
         let name = match self.peek() {
-            lexer::Kind::Ident(name) if self.comma_follows() => Arc::clone(name),
+            lexer::Kind::Ident(name) if self.is_comma_after_next() => Arc::clone(name),
             _ => {
                 return self.error(format!(
                     "{macro_name}() begins with a new name for the element, such as {macro_name}(x, …)"

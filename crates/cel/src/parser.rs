@@ -18,43 +18,43 @@ pub(super) const MAX_DEPTH: usize = 96;
 /// Maximum number of nested brackets, with one level for the expression itself. CEL's conformance tests have 32.
 const MAX_NESTING: usize = 40;
 
-type Parsed = Result<Node, SyntaxError>;
+type ParseResult = Result<Node, SyntaxError>;
 
 /// Parses an expression. `locals` are additional names, whose values are passed to `eval::evaluate` in the same
 /// order.
-pub(super) fn parse(text: &str, scope: Scope, locals: Vec<Arc<str>>) -> Parsed {
-    let tokens = lexer::tokens(text)?;
+pub(super) fn parse(text: &str, scope: Scope, locals: Vec<Arc<str>>) -> ParseResult {
+    let tokens = lexer::tokenize(text)?;
     let mut parser = Parser {
         tokens,
-        next: 0,
+        position: 0,
         nesting: 0,
         scope,
         locals,
     };
-    let node = parser.expression()?;
+    let node = parser.parse_expression()?;
     match parser.peek() {
         lexer::Kind::End => Ok(node),
-        other => parser.error(format!("{} is not expected here", describe(other))),
+        other => parser.error(format!("{} is not expected here", describe_token(other))),
     }
 }
 
 pub(super) struct Parser {
     tokens: Vec<Token>,
-    next: usize,
+    position: usize,
     nesting: usize,
     scope: Scope,
     pub(super) locals: Vec<Arc<str>>,
 }
 
-fn describe(kind: &lexer::Kind) -> String {
+fn describe_token(kind: &lexer::Kind) -> String {
     match kind {
-        lexer::Kind::Ident(name) | lexer::Kind::Quoted(name) => format!("{name:?}"),
+        lexer::Kind::Ident(name) | lexer::Kind::QuotedIdent(name) => format!("{name:?}"),
         lexer::Kind::Int { .. } | lexer::Kind::Uint(_) | lexer::Kind::Double(_) => {
             "a number".to_owned()
         }
         lexer::Kind::String(_) => "a text".to_owned(),
         lexer::Kind::Bytes(_) => "bytes".to_owned(),
-        lexer::Kind::Mark(mark) => format!("{mark:?}"),
+        lexer::Kind::Symbol(mark) => format!("{mark:?}"),
         lexer::Kind::End => "the end".to_owned(),
     }
 }
@@ -68,47 +68,50 @@ impl Parser {
 
     fn peek_at(&self, ahead: usize) -> &lexer::Kind {
         self.tokens
-            .get(self.next + ahead)
+            .get(self.position + ahead)
             .map_or(&lexer::Kind::End, |token| &token.kind)
     }
 
-    pub(super) fn comma_follows(&self) -> bool {
-        matches!(self.peek_at(1), lexer::Kind::Mark(","))
+    pub(super) fn is_comma_after_next(&self) -> bool {
+        matches!(self.peek_at(1), lexer::Kind::Symbol(","))
     }
 
     pub(super) fn skip(&mut self, tokens: usize) {
-        self.next += tokens;
+        self.position += tokens;
     }
 
     fn offset(&self) -> usize {
         let last = self.tokens.last();
         self.tokens
-            .get(self.next)
+            .get(self.position)
             .or(last)
             .map_or(0, |token| token.offset)
     }
 
-    fn take(&mut self) -> lexer::Kind {
+    fn next_token(&mut self) -> lexer::Kind {
         let kind = self.peek().clone();
-        self.next += 1;
+        self.position += 1;
         kind
     }
 
-    pub(super) fn is_next(&self, mark: &str) -> bool {
-        matches!(self.peek(), lexer::Kind::Mark(found) if *found == mark)
+    pub(super) fn is_next(&self, symbol: &str) -> bool {
+        matches!(self.peek(), lexer::Kind::Symbol(found) if *found == symbol)
     }
 
-    pub(super) fn eat(&mut self, mark: &str) -> bool {
-        let found = self.is_next(mark);
-        self.next += usize::from(found);
+    pub(super) fn eat(&mut self, symbol: &str) -> bool {
+        let found = self.is_next(symbol);
+        self.position += usize::from(found);
         found
     }
 
-    pub(super) fn expect(&mut self, mark: &str) -> Result<(), SyntaxError> {
-        if self.eat(mark) {
+    pub(super) fn expect(&mut self, symbol: &str) -> Result<(), SyntaxError> {
+        if self.eat(symbol) {
             return Ok(());
         }
-        self.error(format!("{} instead of {mark:?}", describe(self.peek())))
+        self.error(format!(
+            "{} instead of {symbol:?}",
+            describe_token(self.peek())
+        ))
     }
 
     pub(super) fn error<T>(&self, message: impl Into<String>) -> Result<T, SyntaxError> {
@@ -116,9 +119,9 @@ impl Parser {
     }
 
     #[expect(clippy::unused_self, reason = "reads like its sibling")]
-    fn error_at<T>(&self, at: usize, message: impl Into<String>) -> Result<T, SyntaxError> {
+    fn error_at<T>(&self, offset: usize, message: impl Into<String>) -> Result<T, SyntaxError> {
         Err(SyntaxError {
-            offset: at,
+            offset,
             message: message.into(),
         })
     }
@@ -128,8 +131,8 @@ impl Parser {
         &self,
         children: impl IntoIterator<Item = &'a Node>,
     ) -> Result<usize, SyntaxError> {
-        let below = children.into_iter().map(|node| node.depth).max();
-        let depth = below.unwrap_or(0) + 1;
+        let deepest_child = children.into_iter().map(|node| node.depth).max();
+        let depth = deepest_child.unwrap_or(0) + 1;
         if depth > MAX_DEPTH {
             return self.error(format!(
                 "too deep: more than {MAX_DEPTH} operations within each other"
@@ -142,7 +145,7 @@ impl Parser {
 // === operators, loosest first ===
 
 impl Parser {
-    pub(super) fn expression(&mut self) -> Parsed {
+    pub(super) fn parse_expression(&mut self) -> ParseResult {
         // Each level of brackets calls this function once and takes a dozen stack frames, so the limit is here.
         self.nesting += 1;
         if self.nesting > MAX_NESTING {
@@ -150,19 +153,19 @@ impl Parser {
                 "too deep: more than {MAX_NESTING} brackets within each other"
             ));
         }
-        let node = self.conditional();
+        let node = self.parse_conditional();
         self.nesting -= 1;
         node
     }
 
-    fn conditional(&mut self) -> Parsed {
-        let condition = self.or()?;
+    fn parse_conditional(&mut self) -> ParseResult {
+        let condition = self.parse_or()?;
         if !self.eat("?") {
             return Ok(condition);
         }
-        let then = self.or()?;
+        let then = self.parse_or()?;
         self.expect(":")?;
-        let otherwise = self.expression()?;
+        let otherwise = self.parse_expression()?;
         let parts = [condition, then, otherwise];
         Ok(Node {
             depth: self.node_depth(&parts)?,
@@ -170,36 +173,36 @@ impl Parser {
         })
     }
 
-    fn or(&mut self) -> Parsed {
-        self.chain("||", Self::and, Kind::Or)
+    fn parse_or(&mut self) -> ParseResult {
+        self.parse_chain("||", Self::parse_and, Kind::Or)
     }
 
-    fn and(&mut self) -> Parsed {
-        self.chain("&&", Self::relation, Kind::And)
+    fn parse_and(&mut self) -> ParseResult {
+        self.parse_chain("&&", Self::parse_relation, Kind::And)
     }
 
     /// Parses operands that are joined by `symbol` (`&&` or `||`) into one node. A single operand is returned as it is.
-    fn chain(
+    fn parse_chain(
         &mut self,
-        mark: &str,
-        operand: fn(&mut Self) -> Parsed,
-        kind: fn(Vec<Node>) -> Kind,
-    ) -> Parsed {
-        let first = operand(self)?;
-        if !self.is_next(mark) {
+        symbol: &str,
+        parse_operand: fn(&mut Self) -> ParseResult,
+        make_kind: fn(Vec<Node>) -> Kind,
+    ) -> ParseResult {
+        let first = parse_operand(self)?;
+        if !self.is_next(symbol) {
             return Ok(first);
         }
         let mut terms = vec![first];
-        while self.eat(mark) {
-            terms.push(operand(self)?);
+        while self.eat(symbol) {
+            terms.push(parse_operand(self)?);
         }
         Ok(Node {
             depth: self.node_depth(&terms)?,
-            kind: kind(terms),
+            kind: make_kind(terms),
         })
     }
 
-    fn relation(&mut self) -> Parsed {
+    fn parse_relation(&mut self) -> ParseResult {
         const RELATIONS: [(&str, Operator); 6] = [
             ("==", Operator::Equal),
             ("!=", Operator::NotEqual),
@@ -208,11 +211,11 @@ impl Parser {
             ("<", Operator::Less),
             (">", Operator::Greater),
         ];
-        let mut left = self.sum()?;
+        let mut left = self.parse_sum()?;
         loop {
             let operator = match self.peek() {
                 lexer::Kind::Ident(name) if name.as_ref() == "in" => Some(Operator::In),
-                lexer::Kind::Mark(mark) => RELATIONS
+                lexer::Kind::Symbol(mark) => RELATIONS
                     .iter()
                     .find(|(symbol, _)| symbol == mark)
                     .map(|(_, operator)| *operator),
@@ -221,14 +224,14 @@ impl Parser {
             let Some(operator) = operator else {
                 return Ok(left);
             };
-            self.next += 1;
-            let right = self.sum()?;
-            left = self.binary(operator, left, right)?;
+            self.position += 1;
+            let right = self.parse_sum()?;
+            left = self.binary_node(operator, left, right)?;
         }
     }
 
-    fn sum(&mut self) -> Parsed {
-        let mut left = self.product()?;
+    fn parse_sum(&mut self) -> ParseResult {
+        let mut left = self.parse_product()?;
         loop {
             let operator = if self.eat("+") {
                 Operator::Add
@@ -237,13 +240,13 @@ impl Parser {
             } else {
                 return Ok(left);
             };
-            let right = self.product()?;
-            left = self.binary(operator, left, right)?;
+            let right = self.parse_product()?;
+            left = self.binary_node(operator, left, right)?;
         }
     }
 
-    fn product(&mut self) -> Parsed {
-        let mut left = self.unary()?;
+    fn parse_product(&mut self) -> ParseResult {
+        let mut left = self.parse_unary()?;
         loop {
             let operator = if self.eat("*") {
                 Operator::Multiply
@@ -254,12 +257,12 @@ impl Parser {
             } else {
                 return Ok(left);
             };
-            let right = self.unary()?;
-            left = self.binary(operator, left, right)?;
+            let right = self.parse_unary()?;
+            left = self.binary_node(operator, left, right)?;
         }
     }
 
-    fn binary(&self, operator: Operator, left: Node, right: Node) -> Parsed {
+    fn binary_node(&self, operator: Operator, left: Node, right: Node) -> ParseResult {
         let pair = [left, right];
         Ok(Node {
             depth: self.node_depth(&pair)?,
@@ -268,12 +271,12 @@ impl Parser {
     }
 
     /// Parses an operand with any number of `!`, or of `-`, before it.
-    fn unary(&mut self) -> Parsed {
-        let mark = if self.is_next("!") { "!" } else { "-" };
+    fn parse_unary(&mut self) -> ParseResult {
+        let symbol = if self.is_next("!") { "!" } else { "-" };
         let mut repeats = 0_usize;
-        while self.is_next(mark) {
+        while self.is_next(symbol) {
             // A minus before a number is parsed with the literal, because 2^63 without its sign doesn't fit an `i64`.
-            if mark == "-"
+            if symbol == "-"
                 && matches!(
                     self.peek_at(1),
                     lexer::Kind::Int { .. } | lexer::Kind::Double(_)
@@ -281,10 +284,10 @@ impl Parser {
             {
                 break;
             }
-            self.next += 1;
+            self.position += 1;
             repeats += 1;
         }
-        let mut node = self.member()?;
+        let mut node = self.parse_member()?;
         // Repeated operators are reduced to one or two, never to none, because `!!x` still checks the type of `x`.
         for _ in 0..(if repeats > 2 {
             2 - repeats % 2
@@ -293,7 +296,7 @@ impl Parser {
         }) {
             let depth = self.node_depth([&node])?;
             let operand = Box::new(node);
-            let kind = if mark == "!" {
+            let kind = if symbol == "!" {
                 Kind::Not(operand)
             } else {
                 Kind::Negate(operand)

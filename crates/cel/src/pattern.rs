@@ -11,13 +11,13 @@ const MAX_LENGTH: usize = 512;
 /// Size limits in KiB for a compiled regular expression, which are tried one after the other until one is enough.
 /// The largest allows some 2,000 states. Matching a text takes at most one step for each state and byte, and so
 /// many steps are subtracted from the event's budget for CEL expressions.
-const SIZES: [usize; 6] = [2, 4, 8, 16, 32, 64];
+const SIZE_LIMITS_KIB: [usize; 6] = [2, 4, 8, 16, 32, 64];
 
 /// A compiled regular expression. It is compiled once with its CEL expression, since patterns are constants.
 #[derive(Clone, Debug)]
 pub(super) struct Pattern {
     regex: Regex,
-    /// Size limit in KiB with which the regular expression was compiled: the first of [`SIZES`] that was enough.
+    /// Size limit in KiB with which the regular expression was compiled: the first of [`SIZE_LIMITS_KIB`] that was enough.
     size_kib: usize,
 }
 
@@ -29,7 +29,7 @@ impl Pattern {
         }
         let translated = from_re2(pattern);
         let mut last_error = String::new();
-        for size in SIZES {
+        for size in SIZE_LIMITS_KIB {
             let compiled = RegexBuilder::new(&translated)
                 .size_limit(size * 1_024)
                 // This limits the lazy DFA's cache, which each matching thread has, to a few hundred states.
@@ -82,18 +82,18 @@ impl Pattern {
         budget: &mut Budget,
     ) -> Result<Vec<&'t str>, Fault> {
         let mut found = Vec::new();
-        let mut at = 0;
+        let mut offset = 0;
         while found.len() < limit {
-            let rest = text.get(at..).unwrap_or_default();
+            let rest = text.get(offset..).unwrap_or_default();
             self.charge(rest, budget)?;
-            let Some(next) = self.regex.find_at(text, at) else {
+            let Some(next) = self.regex.find_at(text, offset) else {
                 break;
             };
             found.push(next.as_str());
-            let behind = text.get(next.end()..).unwrap_or_default();
-            at = match (next.is_empty(), behind.chars().next()) {
+            let after_match = text.get(next.end()..).unwrap_or_default();
+            offset = match (next.is_empty(), after_match.chars().next()) {
                 (false, _) => next.end(),
-                (true, Some(step)) => next.end() + step.len_utf8(),
+                (true, Some(next_char)) => next.end() + next_char.len_utf8(),
                 (true, None) => break,
             };
         }

@@ -20,7 +20,7 @@ const MAX_TIME_BYTES: usize = 96;
 
 /// Time formats with the name of the month, for texts with single spaces: C's `ctime` and `date`, logs of web
 /// servers, JavaScript's `Date`.
-const FORMS: [&str; 4] = [
+const MONTH_NAME_FORMATS: [&str; 4] = [
     "%a %b %d %H:%M:%S %Y",
     "%d/%b/%Y:%H:%M:%S %z",
     "%a %b %d %Y %H:%M:%S GMT%z",
@@ -65,7 +65,7 @@ const ZONES: [(&str, i64); 32] = [
 ];
 
 /// Names of time zones that have one meaning in RFC 2822, the format of times in mails.
-const MAIL_ZONES: [&str; 8] = ["EST", "EDT", "CST", "CDT", "MST", "MDT", "PST", "PDT"];
+const RFC2822_ZONES: [&str; 8] = ["EST", "EDT", "CST", "CDT", "MST", "MDT", "PST", "PDT"];
 
 /// Error for a time whose zone has an ambiguous or unknown name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -77,12 +77,12 @@ pub struct UnclearZone(String);
 /// Reads RFC 3339: date, `T`, time, and `Z` or an offset.
 #[must_use]
 pub fn rfc3339(text: &str) -> Option<Timestamp> {
-    let shape = (20..=RFC3339_LENGTH).contains(&text.len())
+    let has_shape = (20..=RFC3339_LENGTH).contains(&text.len())
         && matches!(text.as_bytes().get(10), Some(b'T' | b't' | b' '))
         && text
             .bytes()
             .all(|b| b.is_ascii_digit() || b"TtZz:-+. ".contains(&b));
-    shape.then(|| text.parse().ok()).flatten()
+    has_shape.then(|| text.parse().ok()).flatten()
 }
 
 /// Reads a Unix time in seconds, milliseconds, microseconds or nanoseconds: the first of these that
@@ -96,7 +96,7 @@ pub fn unix(number: f64) -> Option<Timestamp> {
             seconds /= 1_000.0;
         }
     }
-    let millis = crate::whole((seconds * 1_000.0).floor())?;
+    let millis = crate::exact_i64((seconds * 1_000.0).floor())?;
     Timestamp::from_millisecond(millis).ok()
 }
 
@@ -112,7 +112,7 @@ pub fn is_unset(at: Timestamp) -> bool {
 /// Reads a time from a text: RFC 3339 and similar forms, a Unix time, RFC 2822, and the formats of common
 /// programming languages. A time without a zone is UTC.
 #[must_use]
-pub fn text(text: &str) -> Option<Timestamp> {
+pub fn parse_common(text: &str) -> Option<Timestamp> {
     let text = text.trim();
     if text.is_empty() || text.len() > MAX_TIME_BYTES {
         return None;
@@ -134,25 +134,25 @@ pub fn text(text: &str) -> Option<Timestamp> {
 ///
 /// # Errors
 /// The name of the time zone has several meanings, or none that is known.
-pub fn any(written: &str) -> Result<Option<Timestamp>, UnclearZone> {
-    let written = written.trim();
-    if written.len() > MAX_TIME_BYTES {
+pub fn parse_any(input: &str) -> Result<Option<Timestamp>, UnclearZone> {
+    let input = input.trim();
+    if input.len() > MAX_TIME_BYTES {
         return Ok(None);
     }
-    if let Some(inner) = written.strip_prefix("/Date(") {
+    if let Some(inner) = input.strip_prefix("/Date(") {
         return Ok(parse_dotnet(inner));
     }
-    let written = with_dashes(written);
-    let Some(zone) = zone_name(&written) else {
-        return Ok(text(&written));
+    let input = normalize_date(input);
+    let Some(zone) = zone_name(&input) else {
+        return Ok(parse_common(&input));
     };
-    if MAIL_ZONES.contains(&zone)
-        && let Some(at) = parse_rfc2822(&written)
+    if RFC2822_ZONES.contains(&zone)
+        && let Some(at) = parse_rfc2822(&input)
     {
         return Ok(Some(at));
     }
     // The time is first read as if it were in GMT. If that fails, the text is no time, and its zone is no error.
-    let Some(local) = text(&written.replacen(zone, "GMT", 1)) else {
+    let Some(local) = parse_common(&input.replacen(zone, "GMT", 1)) else {
         return Ok(None);
     };
     let entry = ZONES.iter().find(|(name, _)| *name == zone);
@@ -171,24 +171,24 @@ fn parse_dotnet(inner: &str) -> Option<Timestamp> {
 
 /// Rewrites `2026/12/1`, `2026.12.1` and `1.12.2026`, with or without a time, as ISO 8601. A date with slashes and
 /// the year last stays as it is: nobody can tell day and month apart.
-fn with_dashes(written: &str) -> Cow<'_, str> {
-    let end = written.find([' ', 'T']).unwrap_or(written.len());
-    let (date, time) = written.split_at(end);
+fn normalize_date(input: &str) -> Cow<'_, str> {
+    let end = input.find([' ', 'T']).unwrap_or(input.len());
+    let (date, time) = input.split_at(end);
     let parts: Vec<&str> = date.split(['/', '.']).collect();
     let (year, month, day) = match parts[..] {
         [year, month, day] if year.len() == 4 => (year, month, day),
         [day, month, year] if year.len() == 4 && !date.contains('/') => (year, month, day),
-        _ => return written.into(),
+        _ => return input.into(),
     };
     // `8:00` is written as `08:00`.
-    let (gap, time) = time.split_at(time.len().min(1));
-    let zero = if time.find(':') == Some(1) { "0" } else { "" };
-    format!("{year}-{month:0>2}-{day:0>2}{gap}{zero}{time}").into()
+    let (separator, time) = time.split_at(time.len().min(1));
+    let padding = if time.find(':') == Some(1) { "0" } else { "" };
+    format!("{year}-{month:0>2}-{day:0>2}{separator}{padding}{time}").into()
 }
 
 /// Returns the name of the time zone behind the time of day. Returns `None` if the text also has an offset.
-fn zone_name(written: &str) -> Option<&str> {
-    let mut words = written.split_whitespace();
+fn zone_name(input: &str) -> Option<&str> {
+    let mut words = input.split_whitespace();
     let time = words.find(|word| word.contains(':'))?;
     let has_offset = |word: &str| word.contains(['+', '-']);
     if has_offset(time.split_once(':')?.1) || words.clone().any(has_offset) {
@@ -223,8 +223,8 @@ fn parse_iso8601(text: &str) -> Option<Timestamp> {
 }
 
 fn parse_rfc2822(text: &str) -> Option<Timestamp> {
-    let mail = rfc2822::DateTimeParser::new().relaxed_weekday(true);
-    mail.parse_timestamp(text).ok()
+    let parser = rfc2822::DateTimeParser::new().relaxed_weekday(true);
+    parser.parse_timestamp(text).ok()
 }
 
 fn parse_with_month_name(text: &str) -> Option<Timestamp> {
@@ -238,7 +238,7 @@ fn parse_with_month_name(text: &str) -> Option<Timestamp> {
         .filter(|word| !matches!(*word, "UTC" | "GMT"))
         .collect();
     let plain = plain.join(" ");
-    FORMS.iter().find_map(|form| {
+    MONTH_NAME_FORMATS.iter().find_map(|form| {
         let parsed = strtime::parse(form, &plain).ok()?;
         parsed.to_timestamp().ok().or_else(|| {
             let local = parsed.to_datetime().ok()?;
@@ -261,11 +261,11 @@ pub fn duration(text: &str) -> Option<SignedDuration> {
     let mut nanos = 0_i128;
     while !rest.is_empty() {
         let number_end = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-        let (number, behind) = rest.split_at_checked(number_end)?;
-        let unit_end = behind
+        let (number, after_number) = rest.split_at_checked(number_end)?;
+        let unit_end = after_number
             .find(|c: char| c.is_ascii_digit() || c == '.')
-            .unwrap_or(behind.len());
-        let (unit, after) = behind.split_at_checked(unit_end)?;
+            .unwrap_or(after_number.len());
+        let (unit, after) = after_number.split_at_checked(unit_end)?;
         let unit_nanos: i128 = match unit {
             "h" => 3_600_000_000_000,
             "m" => 60_000_000_000,
@@ -298,6 +298,10 @@ pub fn duration(text: &str) -> Option<SignedDuration> {
     Some(SignedDuration::new(seconds, subsecond))
         .filter(|span| arithmetic::is_valid_duration(*span))
 }
+
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{parse_any as any, parse_common as text};
 
 #[cfg(test)]
 mod tests {
@@ -336,16 +340,18 @@ mod tests {
             "1797757687123456789",
             " 1797757687 ",
         ] {
-            let read = text(written).map(Timestamp::as_second);
+            let read = parse_common(written).map(Timestamp::as_second);
             let wanted: Timestamp = AT.parse().unwrap();
             assert_eq!(read, Some(wanted.as_second()), "{written}");
         }
         assert_eq!(
-            text("Tue Dec  1 09:08:07 2026").map(Timestamp::as_second),
+            parse_common("Tue Dec  1 09:08:07 2026").map(Timestamp::as_second),
             Some(1_796_116_087)
         );
         assert_eq!(
-            text("2026-12-20").map(|at| at.to_string()).as_deref(),
+            parse_common("2026-12-20")
+                .map(|at| at.to_string())
+                .as_deref(),
             Some("2026-12-20T00:00:00Z")
         );
     }
@@ -373,11 +379,11 @@ mod tests {
             "/Date(1796112550000+0100)/",
             "1796112550",
         ] {
-            let read = any(written).unwrap().map(Timestamp::as_second);
+            let read = parse_any(written).unwrap().map(Timestamp::as_second);
             assert_eq!(read, Some(wanted.as_second()), "{written}");
         }
         assert!(
-            any("/Date(-62135596800000)/")
+            parse_any("/Date(-62135596800000)/")
                 .unwrap()
                 .is_some_and(is_unset)
         );
@@ -389,7 +395,7 @@ mod tests {
             "1.2.3",
             "",
         ] {
-            assert_eq!(any(written), Ok(None), "{written}");
+            assert_eq!(parse_any(written), Ok(None), "{written}");
         }
     }
 
@@ -401,7 +407,7 @@ mod tests {
             ("Tue Dec  1 08:09:10 PST 2026", "PST"),
             ("Tue, 01 Dec 2026 08:09:10 BST", "BST"),
         ] {
-            let told = any(written).unwrap_err().to_string();
+            let told = parse_any(written).unwrap_err().to_string();
             assert!(told.contains(&format!("the zone {zone} ")), "{told}");
         }
     }
@@ -420,7 +426,7 @@ mod tests {
             "-",
             &"9".repeat(97),
         ] {
-            assert_eq!(text(written), None, "{written}");
+            assert_eq!(parse_common(written), None, "{written}");
         }
         assert_eq!(unix(f64::NAN), None);
         assert_eq!(unix(1e300), None);
@@ -438,9 +444,9 @@ mod tests {
             "-62135596800",
             "-62135596800000",
         ] {
-            assert!(text(written).is_some_and(is_unset), "{written}");
+            assert!(parse_common(written).is_some_and(is_unset), "{written}");
         }
-        assert!(!text("1970-01-02T00:00:00Z").is_some_and(is_unset));
+        assert!(!parse_common("1970-01-02T00:00:00Z").is_some_and(is_unset));
     }
     #[test]
     fn go_durations_are_read() {

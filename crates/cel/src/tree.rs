@@ -17,7 +17,7 @@ pub(super) struct Node {
 pub(super) enum Kind {
     Const(Value),
     /// A variable of the event, such as `body`.
-    Root(super::Variable),
+    Variable(super::Variable),
     /// A loop variable of a macro such as `filter`. `slot` is its index among the loop variables that exist at this
     /// place in the expression.
     Local {
@@ -98,7 +98,7 @@ pub(super) struct Entry {
 #[derive(Clone, Debug)]
 pub(super) struct Fold {
     pub(super) kind: FoldKind,
-    pub(super) range: Node,
+    pub(super) collection: Node,
     /// True if the loop has two variables: index and element, or key and value.
     pub(super) has_two_variables: bool,
     pub(super) filter: Option<Node>,
@@ -146,7 +146,7 @@ impl Operator {
 impl fmt::Display for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.kind {
-            Kind::Root(variable) => f.write_str(variable.name()),
+            Kind::Variable(variable) => f.write_str(variable.name()),
             Kind::Local { name, .. } => f.write_str(name),
             Kind::Select { operand, field } => write!(f, "{operand}.{field}"),
             Kind::OptSelect { operand, field } => write!(f, "{operand}.?{field}"),
@@ -165,15 +165,15 @@ impl Node {
     /// Calls `visit` with every variable that the expression uses, such as `body`, as often as it uses the
     /// variable.
     pub(super) fn visit_variables(&self, visit: &mut impl FnMut(super::Variable)) {
-        if let Kind::Root(variable) = &self.kind {
+        if let Kind::Variable(variable) = &self.kind {
             visit(*variable);
         }
-        self.children(&mut |child| child.visit_variables(visit));
+        self.for_each_child(&mut |child| child.visit_variables(visit));
     }
 
-    pub(super) fn children(&self, visit: &mut dyn FnMut(&Self)) {
+    pub(super) fn for_each_child(&self, visit: &mut dyn FnMut(&Self)) {
         match &self.kind {
-            Kind::Const(_) | Kind::Root(_) | Kind::Local { .. } => {}
+            Kind::Const(_) | Kind::Variable(_) | Kind::Local { .. } => {}
             Kind::Select { operand, .. }
             | Kind::OptSelect { operand, .. }
             | Kind::Has { operand, .. }
@@ -193,7 +193,7 @@ impl Node {
                 }
             }
             Kind::Fold(fold) => {
-                visit(&fold.range);
+                visit(&fold.collection);
                 fold.filter.iter().for_each(&mut *visit);
                 visit(&fold.body);
             }

@@ -40,10 +40,10 @@ impl Program {
     /// The expression reads a field that a schema doesn't have.
     pub fn check<S: Schema>(
         &self,
-        variable: impl Fn(Variable) -> Type<S>,
+        variable_type: impl Fn(Variable) -> Type<S>,
     ) -> Result<Type<S>, String> {
         let mut checker = Checker {
-            variable,
+            variable_type,
             locals: Vec::new(),
         };
         checker.infer(&self.tree)
@@ -62,25 +62,25 @@ impl Program {
 /// if it uses such a variable in another way, and so may read any field.
 fn collect_fields(node: &Node, scope: Scope, names: &mut BTreeSet<Arc<str>>) -> bool {
     match &node.kind {
-        Kind::Root(variable) => !scope.has(*variable),
+        Kind::Variable(variable) => !scope.has(*variable),
         Kind::Select { operand, field }
         | Kind::OptSelect { operand, field }
         | Kind::Has { operand, field }
-            if matches!(operand.kind, Kind::Root(variable) if scope.has(variable)) =>
+            if matches!(operand.kind, Kind::Variable(variable) if scope.has(variable)) =>
         {
             names.insert(Arc::clone(field));
             true
         }
         _ => {
-            let mut all = true;
-            node.children(&mut |child| all &= collect_fields(child, scope, names));
-            all
+            let mut is_complete = true;
+            node.for_each_child(&mut |child| is_complete &= collect_fields(child, scope, names));
+            is_complete
         }
     }
 }
 
 struct Checker<S, V> {
-    variable: V,
+    variable_type: V,
     /// Types of the loop variables that exist at this place in the expression.
     locals: Vec<Type<S>>,
 }
@@ -91,21 +91,21 @@ impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
         Ok(match &node.kind {
             Kind::Const(Value::Bool(_)) => Type::Bool,
             Kind::Const(_) => Type::Other,
-            Kind::Root(variable) => (self.variable)(*variable),
+            Kind::Variable(variable) => (self.variable_type)(*variable),
             Kind::Local { slot, .. } => self.locals.get(*slot).copied().unwrap_or(Type::Unknown),
-            Kind::Select { operand, field } => self.field(operand, field)?,
+            Kind::Select { operand, field } => self.field_type(operand, field)?,
             Kind::OptSelect { operand, field } => {
-                self.field(operand, field)?;
+                self.field_type(operand, field)?;
                 Type::Unknown
             }
             Kind::Has { operand, field } => {
-                self.field(operand, field)?;
+                self.field_type(operand, field)?;
                 Type::Bool
             }
             Kind::Index(pair) => {
                 let [operand, index] = &**pair;
                 self.infer(index)?;
-                element(self.infer(operand)?)
+                element_type(self.infer(operand)?)
             }
             Kind::If(parts) => {
                 let [condition, then, otherwise] = &**parts;
@@ -114,7 +114,7 @@ impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
                 self.infer(then)?
             }
             Kind::Fold(fold) => {
-                let item = element(self.infer(&fold.range)?);
+                let item = element_type(self.infer(&fold.collection)?);
                 let parts = fold.filter.iter().chain([&fold.body]);
                 self.check_loop_body(fold.has_two_variables.then_some(Type::Unknown), item, parts)?;
                 match fold.kind {
@@ -129,7 +129,7 @@ impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
             }
             _ => {
                 let mut checked = Ok(());
-                node.children(&mut |child| {
+                node.for_each_child(&mut |child| {
                     if checked.is_ok() {
                         checked = self.infer(child).map(drop);
                     }
@@ -140,7 +140,7 @@ impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
         })
     }
 
-    fn field(&mut self, operand: &Node, name: &str) -> Result<Type<S>, String> {
+    fn field_type(&mut self, operand: &Node, name: &str) -> Result<Type<S>, String> {
         match self.infer(operand)? {
             Type::Described(schema) => schema.field(name),
             Type::Unknown | Type::Bool | Type::Other => Ok(Type::Unknown),
@@ -165,7 +165,7 @@ impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
     }
 }
 
-fn element<S: Schema>(operand: Type<S>) -> Type<S> {
+fn element_type<S: Schema>(operand: Type<S>) -> Type<S> {
     match operand {
         Type::Described(schema) => schema.element(),
         Type::Unknown | Type::Bool | Type::Other => Type::Unknown,

@@ -61,8 +61,8 @@ impl Key {
         match value {
             Value::Bool(b) => Some(Self::Bool(*b)),
             Value::Int(i) => Some(Self::Int(*i)),
-            Value::Uint(u) => Some(Self::uint(*u)),
-            Value::Double(d) => whole(*d).map(Self::Int),
+            Value::Uint(u) => Some(Self::from_u64(*u)),
+            Value::Double(d) => exact_i64(*d).map(Self::Int),
             Value::String(s) => Some(Self::String(Arc::clone(s))),
             Value::Null
             | Value::Bytes(_)
@@ -75,7 +75,7 @@ impl Key {
         }
     }
 
-    fn uint(u: u64) -> Self {
+    fn from_u64(u: u64) -> Self {
         i64::try_from(u).map_or(Self::Uint(u), Self::Int)
     }
 
@@ -104,7 +104,7 @@ impl fmt::Display for Key {
 
 /// Returns the integer that equals a double, if there is one in 64 bits.
 #[must_use]
-pub fn whole(d: f64) -> Option<i64> {
+pub fn exact_i64(d: f64) -> Option<i64> {
     // The limit is 2^63: an `i64` holds −2^63, but not 2^63.
     const LIMIT: f64 = 9_223_372_036_854_776_000.0;
     if d.fract() != 0.0 || !(-LIMIT..LIMIT).contains(&d) {
@@ -221,7 +221,7 @@ impl Value {
 
     /// Returns how many units of work it costs to read the value itself, without the values that are nested in it.
     #[must_use]
-    pub fn weight(&self) -> usize {
+    pub fn read_cost(&self) -> usize {
         match self {
             Self::String(s) => s.len() / 16,
             Self::Bytes(b) => b.len() / 16,
@@ -249,13 +249,13 @@ pub(crate) fn compare_numbers(a: &Value, b: &Value) -> Option<Ordering> {
         (Value::Uint(a), Value::Uint(b)) => Some(a.cmp(b)),
         (Value::Int(a), Value::Uint(b)) => Some(i128::from(*a).cmp(&i128::from(*b))),
         (Value::Uint(a), Value::Int(b)) => Some(i128::from(*a).cmp(&i128::from(*b))),
-        _ => nearest(a)?.partial_cmp(&nearest(b)?),
+        _ => nearest_f64(a)?.partial_cmp(&nearest_f64(b)?),
     }
 }
 
 /// Returns the double that is nearest to a number.
 #[must_use]
-pub(crate) fn nearest(number: &Value) -> Option<f64> {
+pub(crate) fn nearest_f64(number: &Value) -> Option<f64> {
     #[expect(
         clippy::cast_precision_loss,
         reason = "the nearest double is what is asked for"
@@ -265,5 +265,13 @@ pub(crate) fn nearest(number: &Value) -> Option<f64> {
         Value::Uint(uint) => Some(*uint as f64),
         Value::Double(double) => Some(*double),
         _ => None,
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Value {
+    pub fn weight(&self) -> usize {
+        self.read_cost()
     }
 }

@@ -10,32 +10,32 @@ use ops::kube::{
 };
 
 /// Reads the object at the path `uri` from the API server. `object_name` names it in error messages.
-pub async fn get(client: &Client, object: String, uri: String) -> Result<Value, Failure> {
-    call::send_for(client, Call::new(Verb::Get, object, uri)).await
+pub async fn get(client: &Client, object_name: String, uri: String) -> Result<Value, Failure> {
+    call::send_for(client, Call::new(Verb::Get, object_name, uri)).await
 }
 
 /// Reads an object as [`get`] does; returns `None` if there is none.
 pub async fn get_optional(
     client: &Client,
-    object: String,
+    object_name: String,
     uri: String,
 ) -> Result<Option<Value>, Failure> {
-    match get(client, object, uri).await {
+    match get(client, object_name, uri).await {
         Err(failure) if failure.cause.code() == Some(404) => Ok(None),
         result => result.map(Some),
     }
 }
 
 /// Reads a response of the API server as bytes, such as one that it proxies from a Pod.
-pub async fn get_raw(client: &Client, object: String, uri: String) -> Result<Bytes, Failure> {
-    call::send(client, Call::new(Verb::Get, object, uri)).await
+pub async fn get_raw(client: &Client, object_name: String, uri: String) -> Result<Bytes, Failure> {
+    call::send(client, Call::new(Verb::Get, object_name, uri)).await
 }
 
 /// Lists objects page by page, and collects the `Some` results of `parse`. `path` may have a query. `object_name` names
 /// the list in error messages.
 pub async fn list<T>(
     client: &Client,
-    object: &str,
+    object_name: &str,
     path: &str,
     parse: impl Fn(&Value) -> Option<T>,
 ) -> Result<Vec<T>, Failure> {
@@ -45,7 +45,7 @@ pub async fn list<T>(
     loop {
         // A page of a thousand Ingestors has a few MiB.
         let uri = format!("{path}{separator}limit=1000{next_page}");
-        let call = Call::new(Verb::List, object.to_owned(), uri);
+        let call = Call::new(Verb::List, object_name.to_owned(), uri);
         let page: Value = call::send_for(client, call).await?;
         let items = page.get("items").and_then(Value::as_array);
         parsed.extend(items.into_iter().flatten().filter_map(&parse));
@@ -59,29 +59,29 @@ pub async fn list<T>(
 /// Creates an object in the collection with the path `uri`.
 pub async fn create(
     client: &Client,
-    object: String,
+    object_name: String,
     uri: String,
     body: &Value,
 ) -> Result<Value, Failure> {
-    let call = Call::new(Verb::Create, object, uri).with(body.to_string());
+    let call = Call::new(Verb::Create, object_name, uri).with(body.to_string());
     call::send_for(client, call).await
 }
 
 /// Applies `body` to an object as a merge patch.
 pub async fn merge_patch(
     client: &Client,
-    object: String,
+    object_name: String,
     uri: String,
     body: &Value,
 ) -> Result<Value, Failure> {
-    let mut call = Call::new(Verb::Patch, object, uri).with(body.to_string());
+    let mut call = Call::new(Verb::Patch, object_name, uri).with(body.to_string());
     call.content_type = MERGE_PATCH;
     call::send_for(client, call).await
 }
 
 /// Deletes an object, or all that the `uri` of a collection selects. A missing object is no error.
-pub async fn delete(client: &Client, object: String, uri: String) -> Result<(), Failure> {
-    match call::send(client, Call::new(Verb::Delete, object, uri)).await {
+pub async fn delete(client: &Client, object_name: String, uri: String) -> Result<(), Failure> {
+    match call::send(client, Call::new(Verb::Delete, object_name, uri)).await {
         Err(failure) if failure.cause.code() != Some(404) => Err(failure),
         Ok(_) | Err(_) => Ok(()),
     }

@@ -25,13 +25,16 @@ pub enum ClusterAccess {
 }
 
 /// Chooses the cluster: by `--kubeconfig`, else by variables, else the Pod's own, else `kubectl`'s default.
-pub fn choose_access(flag: Option<&Path>, environment: &Environment) -> Option<ClusterAccess> {
+pub fn choose_access(
+    kubeconfig: Option<&Path>,
+    environment: &Environment,
+) -> Option<ClusterAccess> {
     // KUBECONFIG may list several files. Only the first one is used.
     let first_of_kubeconfig =
         || non_empty_variable(environment, "KUBECONFIG").and_then(|paths| paths.split(':').next());
     let variable =
         || non_empty_variable(environment, "ZEN_FABRIC_KUBECONFIG").or_else(first_of_kubeconfig);
-    let flag_path = flag.map(Path::to_owned);
+    let flag_path = kubeconfig.map(Path::to_owned);
     if let Some(path) = flag_path.or_else(|| variable().map(PathBuf::from)) {
         return Some(ClusterAccess::Kubeconfig(path));
     }
@@ -45,8 +48,11 @@ pub fn choose_access(flag: Option<&Path>, environment: &Environment) -> Option<C
 }
 
 /// Connects to the cluster that [`choose_access`] chooses.
-pub async fn connect(flag: Option<&Path>, environment: &Environment) -> Result<Client, Error> {
-    let (client, _) = match choose_access(flag, environment).ok_or(Error::NoKubeconfig)? {
+pub async fn connect(
+    kubeconfig: Option<&Path>,
+    environment: &Environment,
+) -> Result<Client, Error> {
+    let (client, _) = match choose_access(kubeconfig, environment).ok_or(Error::NoKubeconfig)? {
         ClusterAccess::Kubeconfig(path) => client::from_kubeconfig(&path).await?,
         ClusterAccess::Pod => client::in_cluster()?,
     };
@@ -64,12 +70,12 @@ mod tests {
 
     #[test]
     fn flag_beats_variable_beats_pod_beats_home() {
-        let access = |flag: Option<&str>, variables: &[(&str, &str)]| {
+        let access = |kubeconfig: Option<&str>, variables: &[(&str, &str)]| {
             let pairs = variables.iter();
             let environment: Environment = pairs
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
                 .collect();
-            choose_access(flag.map(Path::new), &environment)
+            choose_access(kubeconfig.map(Path::new), &environment)
         };
         let file = |path: &str| Some(ClusterAccess::Kubeconfig(path.into()));
         let pod = ("KUBERNETES_SERVICE_HOST", "10.0.0.1");

@@ -29,7 +29,7 @@ pub enum Exit {
 impl Exit {
     /// Returns the outcome of a subcommand that can find something wrong.
     #[must_use]
-    pub const fn of(is_ok: bool) -> Self {
+    pub const fn from_success(is_ok: bool) -> Self {
         if is_ok { Self::Success } else { Self::Failure }
     }
 }
@@ -51,4 +51,12 @@ pub type Environment = Vec<(String, String)>;
 pub fn variable<'e>(environment: &'e Environment, name: &str) -> Option<&'e str> {
     let entry = environment.iter().find(|(key, _)| key == name);
     entry.map(|(_, value)| value.as_str())
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Exit {
+    pub const fn of(is_ok: bool) -> Self {
+        Self::from_success(is_ok)
+    }
 }

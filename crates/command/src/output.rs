@@ -55,12 +55,12 @@ pub struct Failure {
 impl Failure {
     /// Creates a failure with [`Exit::Usage`]: what was asked for, or the configuration, is wrong.
     pub fn usage(error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self::from(error.into()).exiting(Exit::Usage)
+        Self::from(error.into()).with_exit(Exit::Usage)
     }
 
     /// Returns the same failure with another exit code of the process.
     #[must_use]
-    pub fn exiting(self, exit: Exit) -> Self {
+    pub fn with_exit(self, exit: Exit) -> Self {
         Self { exit, ..self }
     }
 
@@ -141,8 +141,17 @@ pub fn table_with<const N: usize>(
 
 /// Replaces control characters, except line breaks, by spaces, so that untrusted text can't control the terminal.
 pub fn printable(text: &str) -> String {
-    let is_obeyed = |char: char| char.is_control() && char != '\n';
-    text.trim_end().replace(is_obeyed, " ")
+    let is_control = |char: char| char.is_control() && char != '\n';
+    text.trim_end().replace(is_control, " ")
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Failure {
+    #[must_use]
+    pub fn exiting(self, exit: Exit) -> Self {
+        self.with_exit(exit)
+    }
 }
 
 #[cfg(test)]

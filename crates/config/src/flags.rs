@@ -47,7 +47,9 @@ pub use RoleFlags as Of;
 
 impl<const ROLE: u8> Args for RoleFlags<ROLE> {
     fn augment_args(command: Command) -> Command {
-        add_arguments(command, |setting| setting.roles.any(Roles::new(ROLE)))
+        add_arguments(command, |setting| {
+            setting.roles.intersects(Roles::new(ROLE))
+        })
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -63,8 +65,9 @@ impl<const ROLE: u8> FromArgMatches for RoleFlags<ROLE> {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        self.0
-            .read_matches(matches, |setting| setting.roles.any(Roles::new(ROLE)));
+        self.0.read_matches(matches, |setting| {
+            setting.roles.intersects(Roles::new(ROLE))
+        });
         Ok(())
     }
 }
@@ -74,11 +77,11 @@ fn add_arguments(command: Command, is_wanted: impl Fn(&Setting) -> bool) -> Comm
     let mut defaults = Config::default();
     let flags = SETTINGS.iter().filter(|setting| setting.flag);
     let wanted = flags.filter(|setting| is_wanted(setting));
-    command.args(wanted.map(|setting| argument(setting, &mut defaults)))
+    command.args(wanted.map(|setting| clap_argument(setting, &mut defaults)))
 }
 
 /// Builds the clap argument of a setting. Its help names the default value and the environment variable.
-fn argument(setting: &Setting, defaults: &mut Config) -> Arg {
+fn clap_argument(setting: &Setting, defaults: &mut Config) -> Arg {
     let default_field = (setting.place)(defaults);
     let default = default_field.show();
     let (help, variable) = (setting.help, setting.variable());

@@ -76,7 +76,7 @@ pub const ENV_PREFIX: &str = "ZEN_FABRIC_";
 
 /// Names of the settings that each process on a machine needs for itself, such as its data directory. `dev` doesn't
 /// pass its own values of them on to its cores.
-const PER_PROCESS: [&str; 5] = [
+const PER_PROCESS_SETTINGS: [&str; 5] = [
     "data-dir",
     "ready-file",
     "admin-bind",
@@ -92,7 +92,8 @@ impl Loaded {
         flags: &flags::Flags,
     ) -> Result<Self, Invalid> {
         let loaded = Self::of(environment, flags)?;
-        let problems = relations::missing(role, &loaded.config, &|name| loaded.is_set(name));
+        let problems =
+            relations::missing_settings(role, &loaded.config, &|name| loaded.is_set(name));
         if problems.is_empty() {
             Ok(loaded)
         } else {
@@ -115,7 +116,7 @@ impl Loaded {
         let mut config = Config::default();
         let mut origins = BTreeMap::new();
         let mut problems = Vec::new();
-        let mut variables: BTreeMap<String, String> = environment
+        let mut env_vars: BTreeMap<String, String> = environment
             .into_iter()
             .filter(|(name, _)| name.starts_with(ENV_PREFIX))
             .filter(|(name, value)| !is_service_link(name, value))
@@ -123,7 +124,7 @@ impl Loaded {
         for setting in SETTINGS {
             let variable = setting.variable();
             let layers = [
-                (Origin::Environment, variables.remove(&variable)),
+                (Origin::Environment, env_vars.remove(&variable)),
                 (Origin::Flag, flags.get(setting.name).map(str::to_owned)),
             ];
             for (origin, text) in layers {
@@ -143,7 +144,7 @@ impl Loaded {
                 }
             }
         }
-        problems.extend(variables.into_keys().map(|variable| Problem {
+        problems.extend(env_vars.into_keys().map(|variable| Problem {
             place: variable,
             message: "names no setting; `zen-fabric config` lists them all".to_owned(),
         }));
@@ -164,8 +165,10 @@ impl Loaded {
         let mut config = self.config.clone();
         SETTINGS
             .iter()
-            .filter(|setting| setting.roles.any(role) && setting.roles.any(Roles::DEV))
-            .filter(|setting| !PER_PROCESS.contains(&setting.name))
+            .filter(|setting| {
+                setting.roles.intersects(role) && setting.roles.intersects(Roles::DEV)
+            })
+            .filter(|setting| !PER_PROCESS_SETTINGS.contains(&setting.name))
             .filter(|setting| self.origins.get(setting.name) == Some(&Origin::Flag))
             .map(|setting| format!("--{}={}", setting.name, (setting.place)(&mut config).show()))
             .collect()

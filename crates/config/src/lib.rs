@@ -68,9 +68,9 @@ impl Gateway {
     /// `body_timeout` would not fit into the rest of `drain_timeout`: even the last request must have enough time
     /// to send its body.
     #[must_use]
-    pub fn notice(&self) -> Duration {
-        let latest_start = self.drain_timeout.saturating_sub(self.body_timeout);
-        self.shutdown_delay.min(latest_start)
+    pub fn effective_shutdown_delay(&self) -> Duration {
+        let max_delay = self.drain_timeout.saturating_sub(self.body_timeout);
+        self.shutdown_delay.min(max_delay)
     }
 
     /// Returns the longest time that a request may take from the end of its header to its answer.
@@ -117,5 +117,13 @@ impl Config {
             .kubeconfig
             .clone()
             .unwrap_or_else(|| self.data_dir.join("kubeconfig"))
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Gateway {
+    pub fn notice(&self) -> Duration {
+        self.effective_shutdown_delay()
     }
 }

@@ -9,12 +9,12 @@ use std::{
 
 use tracing_subscriber::EnvFilter;
 
-use super::{Bytes, Config, Problem, Roles, bounds, settings::largest_body};
+use super::{Bytes, Config, Problem, Roles, bounds, settings::max_ingestor_body};
 use api::{
     duration::IDEMPOTENCY_WINDOW,
     limits::{LABEL, SUBDOMAIN, WEIGHT},
     names::is_subdomain,
-    tenant::MOST,
+    tenant::MAX_RATE_LIMIT,
 };
 use coordination::timing::Timing;
 use wire::MEMBER;
@@ -39,7 +39,11 @@ pub(super) fn contradictions(config: &Config, is_set: &dyn Fn(&str) -> bool) -> 
 }
 
 /// Returns an error for each setting that a process of `role` needs and was not given.
-pub(super) fn missing(role: Roles, config: &Config, is_set: &dyn Fn(&str) -> bool) -> Vec<Problem> {
+pub(super) fn missing_settings(
+    role: Roles,
+    config: &Config,
+    is_set: &dyn Fn(&str) -> bool,
+) -> Vec<Problem> {
     let mut problems = Problems(Vec::new());
     if role == Roles::DEV {
         return problems.0;
@@ -67,9 +71,9 @@ pub(super) fn missing(role: Roles, config: &Config, is_set: &dyn Fn(&str) -> boo
         problems.require(has_address, "peer-address", message);
         // A core must hand its shards ("buckets") to other cores within 3/4 of the grace period. `late` allows for a
         // slow API server. The last quarter is for writes in flight and for the rest of the shutdown, half each.
-        let drain = Timing::default();
+        let timing = Timing::default();
         problems.require_below(
-            ("what a drain takes", drain.drain + drain.late),
+            ("what a drain takes", timing.drain + timing.late),
             ("3/4 of grace-period", config.gateway.grace_period * 3 / 4),
             "a core must give its buckets away before it is killed",
         );
@@ -136,8 +140,8 @@ impl Problems {
     }
 
     /// Reports a problem with the settings that `place` names, unless the condition holds.
-    fn require(&mut self, holds: bool, place: &str, message: impl Into<String>) {
-        if !holds {
+    fn require(&mut self, condition: bool, place: &str, message: impl Into<String>) {
+        if !condition {
             self.add(place, message);
         }
     }
@@ -153,9 +157,10 @@ impl Problems {
 
     /// Reports a problem unless one duration is shorter than another. Each comes with its name for the message.
     fn require_below(&mut self, lower: (&str, Duration), upper: (&str, Duration), why: &str) {
-        let ((name, time), (limit_name, limit)) = (lower, upper);
-        let message = format!("{name} ({time:?}) must be below {limit_name} ({limit:?}): {why}");
-        self.require(time < limit, &format!("{name}, {limit_name}"), message);
+        let ((name, duration), (limit_name, limit)) = (lower, upper);
+        let message =
+            format!("{name} ({duration:?}) must be below {limit_name} ({limit:?}): {why}");
+        self.require(duration < limit, &format!("{name}, {limit_name}"), message);
     }
 }
 
@@ -164,7 +169,7 @@ impl Problems {
 fn check_timeouts(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &mut Problems) {
     let gateway = &config.gateway;
     // The default delay is shortened silently if it doesn't fit into the drain. A delay that the user has set must fit.
-    if is_set("shutdown-delay") && gateway.notice() != gateway.shutdown_delay {
+    if is_set("shutdown-delay") && gateway.effective_shutdown_delay() != gateway.shutdown_delay {
         let message = format!(
             "shutdown-delay ({:?}) and body-timeout ({:?}) must fit into drain-timeout ({:?}): a \
              request that comes last is finished, too",
@@ -237,8 +242,12 @@ fn check_tenant_limits(config: &Config, problems: &mut Problems) {
     let gateway = &config.gateway;
     let (rate, burst) = (gateway.tenant_requests_per_second, gateway.tenant_burst);
     for (name, value, max) in [
-        ("tenant-requests-per-second", rate, MOST.requests_per_second),
-        ("tenant-burst", burst, MOST.burst),
+        (
+            "tenant-requests-per-second",
+            rate,
+            MAX_RATE_LIMIT.requests_per_second,
+        ),
+        ("tenant-burst", burst, MAX_RATE_LIMIT.burst),
     ] {
         problems.require(value <= max, name, format!("must be at most {max}"));
     }
@@ -300,7 +309,7 @@ fn check_ports(config: &Config, problems: &mut Problems) {
         if let Some((other_name, other_bind, other_port)) = other_socket
             && port != 0
             && port == other_port
-            && overlap(bind, other_bind)
+            && addresses_overlap(bind, other_bind)
         {
             problems.add(&format!("{name}, {other_name}"), format!("both are {port}"));
         }
@@ -311,7 +320,7 @@ const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// Returns whether two sockets on these addresses can't have the same port. A socket on all addresses overlaps with
 /// every other.
-fn overlap(first: IpAddr, second: IpAddr) -> bool {
+fn addresses_overlap(first: IpAddr, second: IpAddr) -> bool {
     let (first, second) = (first.to_canonical(), second.to_canonical());
     first == second || first.is_unspecified() || second.is_unspecified()
 }
@@ -331,7 +340,7 @@ fn check_api(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &mut Prob
 
 /// Minimum number of segments (files) for which the journal's total size must have room. With fewer, the journal
 /// can't free space: it moves the events that still wait out of old segments before it deletes these.
-const SEGMENTS_IN_TOTAL: u64 = 8;
+const MIN_SEGMENTS: u64 = 8;
 
 /// Smallest and largest size of a journal's segment, which is one file. A smaller one holds no more than its
 /// header, and offsets within a segment have 32 bits.
@@ -346,27 +355,26 @@ const MAX_KEYS: u64 = 1 << 26;
 fn check_journal(config: &Config, problems: &mut Problems) {
     let journal = &config.journal;
     let (total, segment) = (journal.total_bytes, journal.segment_bytes);
-    let (share, letters) = (config.journal_share(), journal.letter_bytes);
+    let (share, letter_bytes) = (config.journal_share(), journal.letter_bytes);
     if share > total {
         let message = format!("a share ({share}) must not be above the total ({total})");
         problems.add("journal-share-bytes, journal-total-bytes", message);
     }
-    if segment.0.saturating_mul(SEGMENTS_IN_TOTAL) > total.0 {
-        let message = format!(
-            "the total ({total}) must hold at least {SEGMENTS_IN_TOTAL} segments ({segment})"
-        );
+    if segment.0.saturating_mul(MIN_SEGMENTS) > total.0 {
+        let message =
+            format!("the total ({total}) must hold at least {MIN_SEGMENTS} segments ({segment})");
         problems.add("journal-segment-bytes, journal-total-bytes", message);
     }
     problems.require_within("journal-segment-bytes", segment, SEGMENT_BYTES, "");
     if journal.keys > MAX_KEYS {
         problems.add("journal-keys", format!("must not be above {MAX_KEYS}"));
     }
-    if letters.0 > total.0 / 2 {
+    if letter_bytes.0 > total.0 / 2 {
         let message =
-            format!("dead letters ({letters}) may take at most half of the total ({total})");
+            format!("dead letters ({letter_bytes}) may take at most half of the total ({total})");
         problems.add("journal-letter-bytes, journal-total-bytes", message);
     }
-    let (body, max_body) = (config.gateway.max_body_bytes, largest_body());
+    let (body, max_body) = (config.gateway.max_body_bytes, max_ingestor_body());
     if body > max_body {
         let message = format!("is {body}, and no Ingestor may ask for more than {max_body}");
         problems.add("max-body-bytes", message);

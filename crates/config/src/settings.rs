@@ -62,7 +62,7 @@ impl Roles {
 
     /// Returns whether the two sets have a role in common.
     #[must_use]
-    pub const fn any(self, other: Self) -> bool {
+    pub const fn intersects(self, other: Self) -> bool {
         self.0 & other.0 != 0
     }
 }
@@ -207,7 +207,7 @@ settings! {
         "max-header-bytes" GATEWAY "SIZE" => max_header_bytes: Bytes = Bytes::kib(32),
         /// Upper limit for the maxBodyBytes of all Ingestors
         // Each Ingestor has its own limit, 1 MiB unless it asks for more; all that it may ask for is served.
-        "max-body-bytes" GATEWAY "SIZE" => max_body_bytes: Bytes = largest_body(),
+        "max-body-bytes" GATEWAY "SIZE" => max_body_bytes: Bytes = max_ingestor_body(),
         /// Time limit for receiving a request's header
         "header-timeout" GATEWAY "TIME" => header_timeout: Duration = Duration::from_secs(5),
         /// Time limit for receiving a request's body
@@ -375,7 +375,7 @@ settings! {
 }
 
 /// Returns the largest `maxBodyBytes` that an Ingestor may set for its endpoint.
-pub(crate) fn largest_body() -> Bytes {
+pub(crate) fn max_ingestor_body() -> Bytes {
     Bytes(u64::from(BODY_BYTES))
 }
 
@@ -388,5 +388,13 @@ impl Fleet {
         } else {
             &self.zone
         }
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Roles {
+    pub const fn any(self, other: Self) -> bool {
+        self.intersects(other)
     }
 }

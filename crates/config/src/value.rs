@@ -49,12 +49,12 @@ impl Bytes {
 
 impl fmt::Display for Bytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&show_with_unit(self.0, &SIZES).unwrap_or_else(|| "0".to_owned()))
+        f.write_str(&show_with_unit(self.0, &SIZE_UNITS).unwrap_or_else(|| "0".to_owned()))
     }
 }
 
 /// Units of sizes, largest first, so that a size is shown in its shortest form.
-const SIZES: [(&str, u64); 5] = [
+const SIZE_UNITS: [(&str, u64); 5] = [
     ("TiB", 1 << 40),
     ("GiB", 1 << 30),
     ("MiB", 1 << 20),
@@ -95,7 +95,7 @@ impl Value for SyncMode {
 
 impl Value for Bytes {
     fn set(&mut self, text: &str) -> Result<(), String> {
-        *self = Self(parse_with_unit(text, &SIZES).ok_or_else(|| {
+        *self = Self(parse_with_unit(text, &SIZE_UNITS).ok_or_else(|| {
             format!("`{text}` is not a size: write bytes, or a number with KiB, MiB, GiB or TiB")
         })?);
         Ok(())
@@ -107,7 +107,7 @@ impl Value for Bytes {
 }
 
 /// Units of durations, largest first, so that a duration is shown in its shortest form.
-const TIMES: [(&str, u64); 5] = [
+const DURATION_UNITS: [(&str, u64); 5] = [
     ("d", 86_400_000),
     ("h", 3_600_000),
     ("m", 60_000),
@@ -117,7 +117,7 @@ const TIMES: [(&str, u64); 5] = [
 
 impl Value for Duration {
     fn set(&mut self, text: &str) -> Result<(), String> {
-        *self = Self::from_millis(parse_with_unit(text, &TIMES).ok_or_else(|| {
+        *self = Self::from_millis(parse_with_unit(text, &DURATION_UNITS).ok_or_else(|| {
             format!("`{text}` is not a duration: write a number with ms, s, m, h or d, such as 25s")
         })?);
         Ok(())
@@ -125,7 +125,7 @@ impl Value for Duration {
 
     fn show(&self) -> String {
         let millis = u64::try_from(self.as_millis()).unwrap_or(u64::MAX);
-        show_with_unit(millis, &TIMES).unwrap_or_else(|| "0s".to_owned())
+        show_with_unit(millis, &DURATION_UNITS).unwrap_or_else(|| "0s".to_owned())
     }
 }
 

@@ -10,7 +10,7 @@ use base::Millis;
 const MAX_MESSAGE_BYTES: usize = 4_096;
 
 /// Rounds a time down to the second, as the Kubernetes API writes times.
-pub fn time(at: Millis) -> Timestamp {
+pub fn to_timestamp(at: Millis) -> Timestamp {
     Timestamp::from_second(at.0.div_euclid(1_000)).unwrap_or(Timestamp::UNIX_EPOCH)
 }
 
@@ -78,7 +78,7 @@ impl ConditionState {
             reason: self.reason.clone(),
             message: self.message.get(..end).unwrap_or_default().to_owned(),
             observed_generation: generation,
-            last_transition_time: Time(transition.unwrap_or_else(|| time(now))),
+            last_transition_time: Time(transition.unwrap_or_else(|| to_timestamp(now))),
         }
     }
 }

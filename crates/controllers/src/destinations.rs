@@ -29,11 +29,11 @@ use crate::{Context, loops::Loops};
 use api::Destination;
 use base::{Bucket, IngestorUid};
 use informer::SharedWatches;
-use ops::kube::{client, trouble::Trouble, waits::Waits};
+use ops::kube::{client, trouble::LogThrottle, waits::WatchBackoff};
 
 /// Resources that the loops of all Destinations use together.
 #[derive(Clone)]
-struct Common {
+struct SharedState {
     metrics: Metrics,
     watches: SharedWatches,
     /// Size of the Observations in the queues of all Destinations, in bytes.
@@ -46,18 +46,18 @@ pub async fn manage(context: Arc<Context>, metrics: Metrics) {
     context.load_core_account().await;
     let api: Api<DeserializeGuard<Destination>> = Api::all(context.client.clone());
     let (store, writer) = reflector::store();
-    let events = watcher(api, client::watching()).backoff(Waits::default());
+    let events = watcher(api, client::watch_config()).backoff(WatchBackoff::default());
     let mut events = pin!(events.reflect(writer));
-    let mut trouble = Trouble::default();
+    let mut trouble = LogThrottle::default();
     let mut loops = Loops::new("engine: destination", context.tasks.clone(), &context.stop);
-    let common = Common {
+    let common = SharedState {
         metrics,
         watches: SharedWatches::default(),
         queued_bytes: Arc::default(),
     };
     while let ControlFlow::Continue(event) = context.next_resync(events.next()).await {
         if let Some(Err(error)) = event {
-            let wait = trouble.interrupted("Destinations", &error, context.clock.instant());
+            let wait = trouble.log_interruption("Destinations", &error, context.clock.instant());
             let backoff = tokio::time::sleep(wait);
             context.stop.run_until_cancelled(backoff).await;
         }

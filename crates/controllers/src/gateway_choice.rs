@@ -71,7 +71,7 @@ impl GatewayChoice {
     pub(crate) fn choose(
         &mut self,
         context: &Context,
-        may_move: impl FnOnce() -> bool,
+        may_fail_over: impl FnOnce() -> bool,
     ) -> Result<Arc<dyn Gateway>, Trouble> {
         let now = context.clock.instant();
         self.avoided.retain(|_, until| *until > now);
@@ -93,7 +93,7 @@ impl GatewayChoice {
         if self.log.is_some() {
             let since = *self.unreachable_since.get_or_insert(now);
             let is_too_early = now.saturating_duration_since(since) < FAILOVER_AFTER;
-            if is_too_early || !may_move() {
+            if is_too_early || !may_fail_over() {
                 let why = "the gateway that has the source's events can't be reached";
                 return Err(Trouble::NoGateway(why.to_owned()));
             }
@@ -106,14 +106,14 @@ impl GatewayChoice {
     pub(crate) fn on_rejection(
         &mut self,
         context: &Context,
-        log: LogId,
+        journal_id: LogId,
         error: &NotTaken,
     ) -> Trouble {
-        let until = context.clock.instant() + AVOID_FOR;
+        let avoid_until = context.clock.instant() + AVOID_FOR;
         self.is_too_old = matches!(error, NotTaken::Unsupported);
         match error {
             NotTaken::Unsupported | NotTaken::Closing => {
-                self.avoided.insert(log, until);
+                self.avoided.insert(journal_id, avoid_until);
                 if self.is_too_old {
                     // A gateway that is too old has stored no events, so another one may be chosen at once.
                     self.log = None;
@@ -133,14 +133,14 @@ impl GatewayChoice {
 /// Returns whether a gateway has loaded the Ingestor's current spec, by the gateway's last report. If the Ingestor now
 /// follows other objects, their events must not be mapped by the old spec.
 pub(crate) fn is_up_to_date(gateway: &dyn Gateway, uid: &IngestorUid, ingestor: &Ingestor) -> bool {
-    let Some(facts) = gateway.facts(uid) else {
+    let Some(report) = gateway.facts(uid) else {
         return false;
     };
-    match &facts.refused {
+    match &report.refused {
         // An older gateway rejects the spec, since it doesn't know this kind of source. The append will report that.
         Some(Refusal::Configuration(_)) => true,
         Some(Refusal::Expression(_)) => false,
-        None => facts.generation == ingestor.metadata.generation,
+        None => report.generation == ingestor.metadata.generation,
     }
 }
 
@@ -172,30 +172,30 @@ pub(crate) fn object_event(uid: &IngestorUid, object: Object) -> Sourced {
     let content_type = ("content-type".into(), "application/json".into());
     let headers = std::iter::once(content_type).chain(change);
     let (id, headers) = (object.id(), headers.collect());
-    event(uid, id, OBJECT_KEY_WINDOW, headers, object.body)
+    keyed_event(uid, id, OBJECT_KEY_WINDOW, headers, object.body)
 }
 
 /// Returns the event that a line of a container's log becomes.
 pub(crate) fn line_event(uid: &IngestorUid, line: Line) -> Sourced {
     let id = line.id();
-    let time = cursor::nanos(line.mark.nanos);
+    let time = cursor::format_nanos(line.mark.nanos);
     let mut headers = vec![
         ("content-type".into(), "text/plain".into()),
         ("pod".into(), line.pod),
         ("container".into(), line.container.name),
         ("time".into(), time.into()),
     ];
-    if line.is_cut {
+    if line.is_truncated {
         headers.push(("cut".into(), "true".into()));
     }
-    event(uid, id, LINE_KEY_WINDOW, headers, line.text)
+    keyed_event(uid, id, LINE_KEY_WINDOW, headers, line.text)
 }
 
 /// Returns an event with a key by which a journal recognises a repetition within `dedup_window`.
-fn event(
+fn keyed_event(
     uid: &IngestorUid,
     id: String,
-    window: Duration,
+    dedup_window: Duration,
     headers: Vec<(Box<str>, Box<str>)>,
     body: Bytes,
 ) -> Sourced {
@@ -204,7 +204,7 @@ fn event(
     Sourced {
         key: Key {
             hash: KeyHash(halves.first().copied().unwrap_or_default()),
-            window,
+            window: dedup_window,
             named: false,
         },
         id: id.into(),

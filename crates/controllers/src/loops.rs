@@ -21,10 +21,10 @@ pub(crate) struct Loops<K, V> {
     tasks: Tasks,
     /// Stops all loops.
     stop: CancellationToken,
-    running: HashMap<K, Running<V>>,
+    running: HashMap<K, RunningLoop<V>>,
 }
 
-struct Running<V> {
+struct RunningLoop<V> {
     /// Version of the object for which the loop was started.
     version: V,
     /// Stops the loop when it is dropped.
@@ -71,7 +71,7 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
         F: Future<Output = ()> + Send + 'static,
     {
         let stop = self.stop.child_token();
-        let running = Running {
+        let running = RunningLoop {
             version,
             _stop: stop.clone().drop_guard(),
             wake: Arc::default(),
@@ -104,7 +104,7 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
 
     /// Removes the loops that have ended by themselves, as after a panic, and may restart now. Returns their keys.
     pub(crate) fn take_ended(&mut self, now: Instant) -> Vec<K> {
-        let may_restart = |running: &Running<V>| {
+        let may_restart = |running: &RunningLoop<V>| {
             let age = now.saturating_duration_since(running.started_at);
             running.ended.is_cancelled() && age >= RESTART_AFTER
         };

@@ -19,14 +19,14 @@ pub const TTL_SECONDS: u32 = 7 * 24 * 3_600;
 /// The API server doesn't answer, or is overloaded: a later try may succeed.
 pub async fn create(
     client: &Client,
-    about: &ObjectMeta,
+    subject: &ObjectMeta,
     id: &str,
     spec: &Value,
 ) -> Result<(), Failure> {
     let identity = Identity {
-        uid: about.uid.clone().unwrap_or_default(),
-        name: about.name.clone().unwrap_or_default(),
-        namespace: about.namespace.clone().unwrap_or_default(),
+        uid: subject.uid.clone().unwrap_or_default(),
+        name: subject.name.clone().unwrap_or_default(),
+        namespace: subject.namespace.clone().unwrap_or_default(),
         namespace_uid: String::new(),
     };
     let name = names::event(&identity, id, 0);

@@ -10,7 +10,7 @@ use resources::objects::Which;
 
 /// How often a status is written while nothing happens. It has the `resourceVersion` from which the next core goes
 /// on, which must stay recent: an API server forgets changes after 75 seconds.
-pub(crate) const IDLE_EVERY: Duration = Duration::from_mins(1);
+pub(crate) const IDLE_STATUS_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Selects the Observations that match a field selector, in one namespace or in all.
 pub(crate) fn selector(namespace: Option<String>, fields: String) -> Which {
@@ -43,7 +43,7 @@ pub(crate) fn position_of(meta: &ObjectMeta) -> Option<WatchPosition> {
 /// Turns the update of an Observation into a bookmark: only its creation counts.
 pub(crate) fn ignore_updates(event: InformerEvent) -> InformerEvent {
     match event {
-        InformerEvent::Change(WatchEvent::Put(object)) => {
+        InformerEvent::Change(WatchEvent::Modified(object)) => {
             InformerEvent::Change(WatchEvent::Bookmark(object.version))
         }
         InformerEvent::Answer(_)

@@ -41,8 +41,8 @@ use api::{RemediationRule, ZenAgentRemediation};
 use base::{Bucket, IngestorUid};
 use ops::kube::{
     client,
-    trouble::{self, Trouble},
-    waits::Waits,
+    trouble::{self, LogThrottle},
+    waits::WatchBackoff,
 };
 use resources::target::Remediator;
 
@@ -75,20 +75,20 @@ pub async fn manage(context: Arc<Context>) {
     let (remediations, writer) = reflector::store();
     let drop_managed_fields = |remediation: &mut Meta| remediation.metadata.managed_fields = None;
     let api: Api<Meta> = Api::all(context.client.clone());
-    let watching = watcher(api, client::watching()).modify(drop_managed_fields);
-    let watching = watching.backoff(Waits::default()).reflect(writer);
-    let watching = watching.map(|event| event.map(|event| changed_namespace(&event)));
-    let watching = retry_on_error(watching, &context);
+    let updates = watcher(api, client::watch_config()).modify(drop_managed_fields);
+    let updates = updates.backoff(WatchBackoff::default()).reflect(writer);
+    let updates = updates.map(|event| event.map(|event| changed_namespace(&event)));
+    let updates = retry_on_error(updates, &context);
     let (rules, writer) = reflector::store();
     let api: Api<Rule> = Api::all(context.client.clone());
-    let rule_updates = watcher(api, client::watching()).backoff(Waits::default());
+    let rule_updates = watcher(api, client::watch_config()).backoff(WatchBackoff::default());
     let rule_updates = rule_updates.reflect(writer);
     let rule_updates = rule_updates.map(|event| event.map(|_| WatchUpdate::Rules));
     let rule_updates = retry_on_error(rule_updates, &context);
-    let mut watching = pin!(stream::select(watching, rule_updates));
+    let mut updates = pin!(stream::select(updates, rule_updates));
     let mut loops = Loops::new("engine: remediations", context.tasks.clone(), &context.stop);
     let mut wanted = WantedLoops::new();
-    while let ControlFlow::Continue(event) = context.next_resync(watching.next()).await {
+    while let ControlFlow::Continue(event) = context.next_resync(updates.next()).await {
         if event.is_some() {
             wanted = wanted_loops(&remediations.state(), &rules.state());
         }
@@ -115,7 +115,7 @@ fn retry_on_error<'s>(
     watching: impl Stream<Item = watcher::Result<WatchUpdate>> + 's,
     context: &'s Context,
 ) -> impl Stream<Item = WatchUpdate> + 's {
-    let mut trouble = Trouble::default();
+    let mut trouble = LogThrottle::default();
     watching.filter_map(move |event| match event {
         Ok(changed) => ready(Some(changed)).left_future(),
         Err(error) => {
@@ -150,12 +150,12 @@ fn wanted_loops(remediations: &[Arc<Meta>], rules: &[Arc<Rule>]) -> WantedLoops 
 
 /// Logs why remediations can't be watched, and returns how long to wait. Without the rights, which the chart grants
 /// with `remediation.enabled`, remediation is off.
-fn log_watch_error(error: &watcher::Error, trouble: &mut Trouble, now: Instant) -> Duration {
+fn log_watch_error(error: &watcher::Error, trouble: &mut LogThrottle, now: Instant) -> Duration {
     let code = trouble::code(error);
     if !matches!(code, Some(403 | 404)) {
-        return trouble.interrupted("remediations", error, now);
+        return trouble.log_interruption("remediations", error, now);
     }
-    if trouble.is_news(code, now) {
+    if trouble.should_log(code, now) {
         info!("remediation is off: deploy/rbac/remediation.yaml isn't applied");
     }
     DISABLED_RETRY

@@ -1,11 +1,11 @@
 //! Creates YAML that grants the RBAC rights of a source or a remediation, for the user who reads its condition.
 
 use crate::sources::ACCOUNT;
-use api::ingestor::{Inside, Watched};
+use api::ingestor::{ClusterSource, Watched};
 use ops::kube::accounts::CoreAccount;
 
 /// Returns the resource name with its group, such as `deployments.apps`, of the kind that a source follows.
-pub fn resource(source: Inside<'_>) -> String {
+pub fn resource(source: ClusterSource<'_>) -> String {
     let watched = source.watched();
     let (group, resource) = (watched.group, watched.resource);
     let dot = if group.is_empty() { "" } else { "." };
@@ -13,7 +13,7 @@ pub fn resource(source: Inside<'_>) -> String {
 }
 
 /// Returns in words in which namespaces a source looks for objects or logs.
-pub fn scope_words(source: Inside<'_>, namespace: &str) -> String {
+pub fn describe_scope(source: ClusterSource<'_>, namespace: &str) -> String {
     if source.watched().all_namespaces {
         "in all namespaces".to_owned()
     } else {
@@ -39,11 +39,11 @@ fn source_rules(watched: &Watched<'_>) -> String {
 
 /// Returns the name of a namespace for YAML, in quotes if YAML would read it as a number or a boolean.
 fn quoted(namespace: &str) -> String {
-    let is_word = matches!(
+    let is_yaml_keyword = matches!(
         namespace,
         "true" | "false" | "null" | "yes" | "no" | "on" | "off" | "y" | "n"
     );
-    if is_word || namespace.starts_with(|char: char| char.is_ascii_digit()) {
+    if is_yaml_keyword || namespace.starts_with(|char: char| char.is_ascii_digit()) {
         format!("\"{namespace}\"")
     } else {
         namespace.to_owned()
@@ -53,12 +53,12 @@ fn quoted(namespace: &str) -> String {
 /// Returns the YAML that grants the rights of an Ingestor's source in this namespace. It begins with a comment that
 /// says which right is missing. The API server has checked all names, so they can't add anything else to the YAML.
 pub fn source_yaml(
-    source: Inside<'_>,
+    source: ClusterSource<'_>,
     namespace: &str,
     verb: &str,
     core: Option<&CoreAccount>,
 ) -> String {
-    let (kind, scope) = (resource(source), scope_words(source, namespace));
+    let (kind, scope) = (resource(source), describe_scope(source, namespace));
     let watched = source.watched();
     let denied = match watched.subresource {
         Some(subresource) if verb == "get" => format!("{kind}/{subresource}"),
@@ -80,24 +80,27 @@ pub fn source_yaml(
 /// lets the core impersonate it. `denied` says what is missing, such as `list pods in namespace a`.
 pub(crate) fn grant_yaml(
     denied: &str,
-    (home, account, core): (&str, &str, Option<&CoreAccount>),
-    name: &str,
+    (own_namespace, account, core): (&str, &str, Option<&CoreAccount>),
+    role_name: &str,
     role_namespace: Option<&str>,
     rules: &str,
 ) -> String {
     // Accounts of several namespaces may be bound to the same role, so a foreign binding's name has a prefix.
-    let is_at_home = role_namespace == Some(home);
-    let prefix = if is_at_home {
+    let is_own_namespace = role_namespace == Some(own_namespace);
+    let prefix = if is_own_namespace {
         String::new()
     } else {
-        format!("{home}-")
+        format!("{own_namespace}-")
     };
-    let names = (name, &*format!("{prefix}{name}"));
-    let Some(core) = core.filter(|_| !is_at_home) else {
-        let granted = role_and_binding(role_namespace, names, rules, (home, account));
-        return format!("# {home}/{account} may not {denied}. This grants it:\n{granted}");
+    let names = (role_name, &*format!("{prefix}{role_name}"));
+    let Some(core) = core.filter(|_| !is_own_namespace) else {
+        let granted = role_and_binding(role_namespace, names, rules, (own_namespace, account));
+        return format!("# {own_namespace}/{account} may not {denied}. This grants it:\n{granted}");
     };
-    let (account, namespace) = (&*CoreAccount::elsewhere(account, home), &*core.namespace);
+    let (account, namespace) = (
+        &*CoreAccount::elsewhere(account, own_namespace),
+        &*core.namespace,
+    );
     let granted = role_and_binding(role_namespace, names, rules, (namespace, account));
     let rule = format!(
         "  - {{ apiGroups: [\"\"], resources: [serviceaccounts], resourceNames: [{account}], verbs: [impersonate] }}\n"
@@ -114,13 +117,13 @@ fn role_and_binding(
     role_namespace: Option<&str>,
     (name, binding_name): (&str, &str),
     rules: &str,
-    (home, account): (&str, &str),
+    (account_namespace, account): (&str, &str),
 ) -> String {
     let (role, scope) = match role_namespace {
         Some(role_namespace) => ("Role", format!(", namespace: {}", quoted(role_namespace))),
         None => ("ClusterRole", String::new()),
     };
-    let home = quoted(home);
+    let account_namespace = quoted(account_namespace);
     format!(
         "\
 apiVersion: rbac.authorization.k8s.io/v1
@@ -132,7 +135,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: {role}Binding
 metadata: {{ name: {binding_name}{scope} }}
 roleRef: {{ apiGroup: rbac.authorization.k8s.io, kind: {role}, name: {name} }}
-subjects: [{{ kind: ServiceAccount, name: {account}, namespace: {home} }}]
+subjects: [{{ kind: ServiceAccount, name: {account}, namespace: {account_namespace} }}]
 "
     )
 }
@@ -146,7 +149,7 @@ mod tests {
 
     fn list_yaml(informer: Value, namespace: &str, core: Option<&CoreAccount>) -> String {
         let informer: Informer = serde_json::from_value(informer).unwrap();
-        source_yaml(Inside::Objects(&informer), namespace, "list", core)
+        source_yaml(ClusterSource::Objects(&informer), namespace, "list", core)
     }
 
     fn parsed<const N: usize>(yaml: &str) -> [Value; N] {
@@ -220,7 +223,7 @@ mod tests {
             pod_selector: "app=web".to_owned(),
             container: None,
         };
-        let yaml = source_yaml(Inside::Lines(&logs), "team", "get", None);
+        let yaml = source_yaml(ClusterSource::Lines(&logs), "team", "get", None);
         assert!(yaml.starts_with("# team/zen-source may not get pods/log in namespace team."));
         let [role, _] = parsed(&yaml);
         // It must not replace the role of a source that follows Pods.

@@ -35,7 +35,7 @@ use self::{
 use crate::{Context, loops::Loops};
 use api::{
     Ingestor,
-    ingestor::{Followed, Inside},
+    ingestor::{ClusterSource, Followed},
 };
 use base::{Bucket, IngestorUid, time::Clock};
 use journal::changes::{Cursor, Since};
@@ -205,7 +205,7 @@ impl Manager {
 }
 
 /// Returns the objects or logs that a core should follow for the Ingestor; `None`: it has a webhook or is disabled.
-fn enabled_source(ingestor: &Ingestor) -> Option<Inside<'_>> {
-    let source = ingestor.spec.source.inside()?;
+fn enabled_source(ingestor: &Ingestor) -> Option<ClusterSource<'_>> {
+    let source = ingestor.spec.source.in_cluster()?;
     ingestor.spec.enabled.then_some(source)
 }

@@ -36,7 +36,7 @@ use super::{
 };
 use base::{Bucket, IngestorUid};
 
-use deal::Deal;
+use deal::Assigner;
 use slots::Slots;
 
 /// Buckets that a pod owns today, their total load, and the maximum load that the pod may be given.
@@ -65,14 +65,14 @@ pub struct Account {
 pub fn assign(wanted: &Wanted) -> Layout {
     let slots = Slots::new(wanted);
     let mut layout = Layout::new();
-    for mut deal in deals(&slots, wanted) {
-        deal.assign_unowned();
+    for mut group in split_by_load(&slots, wanted) {
+        group.assign_unowned();
         match wanted.balance {
-            Balance::Free => deal.balance(wanted.gain_percent),
+            Balance::Free => group.balance(wanted.gain_percent),
             Balance::Held => {}
         }
-        let standbys = deal.standbys();
-        for (bucket, owner) in deal.owners() {
+        let standbys = group.standbys();
+        for (bucket, owner) in group.owners() {
             let Some(owner) = slots.holder(owner).cloned() else {
                 continue;
             };
@@ -90,7 +90,7 @@ pub fn assign(wanted: &Wanted) -> Layout {
 #[must_use]
 pub fn accounts(wanted: &Wanted) -> BTreeMap<Holder, Account> {
     let slots = Slots::new(wanted);
-    let [loaded, _] = deals(&slots, wanted);
+    let [loaded, _] = split_by_load(&slots, wanted);
     let bounds = wanted.candidates.keys().map(|holder| {
         let account = Account {
             bound: slots.slot(holder).map(|id| loaded.bound(id)),
@@ -136,19 +136,19 @@ pub fn counted<'a>(ingestors: impl IntoIterator<Item = &'a IngestorUid>) -> BTre
 
 /// Splits the buckets (shards) into two groups that are assigned to pods separately: those with load, and idle ones,
 /// which cost 1 each. The slack of a group is how far a pod may always exceed its fair share.
-fn deals<'a>(slots: &'a Slots<'a>, wanted: &Wanted) -> [Deal<'a>; 2] {
-    let (mut loaded, mut empty) = (Vec::new(), Vec::new());
+fn split_by_load<'a>(slots: &'a Slots<'a>, wanted: &Wanted) -> [Assigner<'a>; 2] {
+    let (mut loaded, mut idle) = (Vec::new(), Vec::new());
     for bucket in (0..wanted.buckets).map(Bucket) {
         match wanted.loads.get(&bucket).copied().unwrap_or(0) {
-            0 => empty.push((bucket, 1)),
+            0 => idle.push((bucket, 1)),
             load => loaded.push((bucket, u64::from(load))),
         }
     }
     let heaviest = loaded.iter().map(|(_, load)| *load).max().unwrap_or(0);
-    let slack = u64::from(wanted.buckets / EMPTY_PER_SLACK).max(1);
+    let idle_slack = u64::from(wanted.buckets / EMPTY_PER_SLACK).max(1);
     [
-        Deal::new(slots, loaded, heaviest, &wanted.current),
-        Deal::new(slots, empty, slack, &wanted.current),
+        Assigner::new(slots, loaded, heaviest, &wanted.current),
+        Assigner::new(slots, idle, idle_slack, &wanted.current),
     ]
 }
 

@@ -5,7 +5,7 @@ use std::{fmt, str::FromStr};
 use base::{BUCKETS, Bucket};
 
 /// Number of buckets in one word of a set of buckets: each bucket is one bit.
-const WORD: u16 = 64;
+const WORD_BITS: u16 = 64;
 
 /// Number of words in a set of buckets: 1024 / 64.
 const WORDS: usize = 16;
@@ -108,23 +108,23 @@ impl Buckets {
     fn runs(&self) -> impl Iterator<Item = (Bucket, Bucket)> + use<'_> {
         let mut next = 0;
         std::iter::from_fn(move || {
-            let first = self.from(next, |word| word)?;
-            next = self.from(first, |word| !word).unwrap_or(BUCKETS);
+            let first = self.find_from(next, |word| word)?;
+            next = self.find_from(first, |word| !word).unwrap_or(BUCKETS);
             Some((Bucket(first), Bucket(next.saturating_sub(1))))
         })
     }
 
     /// Returns the first bucket of the set whose number is at least `start`. `map_word` is applied to each word before
     /// the search: if it inverts the bits, the result is the first bucket that isn't in the set.
-    fn from(&self, least: u16, read: impl Fn(u64) -> u64) -> Option<u16> {
-        let mut at = least;
+    fn find_from(&self, start: u16, map_word: impl Fn(u64) -> u64) -> Option<u16> {
+        let mut at = start;
         while at < BUCKETS {
-            let word = read(self.word(Bucket(at))?) >> (at % WORD);
+            let word = map_word(self.word(Bucket(at))?) >> (at % WORD_BITS);
             if word != 0 {
                 // A word that isn't 0 has fewer than 64 trailing zeros.
                 return Some(at + u16::try_from(word.trailing_zeros()).unwrap_or(0));
             }
-            at = (at / WORD + 1) * WORD;
+            at = (at / WORD_BITS + 1) * WORD_BITS;
         }
         None
     }
@@ -138,16 +138,16 @@ impl Buckets {
     }
 
     fn word(&self, bucket: Bucket) -> Option<u64> {
-        self.0.get(usize::from(bucket.0 / WORD)).copied()
+        self.0.get(usize::from(bucket.0 / WORD_BITS)).copied()
     }
 
     fn word_mut(&mut self, bucket: Bucket) -> Option<&mut u64> {
-        self.0.get_mut(usize::from(bucket.0 / WORD))
+        self.0.get_mut(usize::from(bucket.0 / WORD_BITS))
     }
 }
 
 const fn bit(bucket: Bucket) -> u64 {
-    1 << (bucket.0 % WORD)
+    1 << (bucket.0 % WORD_BITS)
 }
 
 impl FromIterator<Bucket> for Buckets {
@@ -197,7 +197,7 @@ impl FromStr for Buckets {
         // The next range must leave a gap of at least one bucket after the previous one.
         let mut lowest = 0;
         for part in text.split(',') {
-            let (first, last) = range(part)?;
+            let (first, last) = parse_range(part)?;
             if first < lowest {
                 return Err(NotBuckets::Disordered(part.to_owned()));
             }
@@ -211,12 +211,12 @@ impl FromStr for Buckets {
 }
 
 /// Parses one range of buckets, such as `17-20`, or `9` for a single bucket. Refuses `9-9`, which isn't canonical.
-fn range(part: &str) -> Result<(u16, u16), NotBuckets> {
+fn parse_range(part: &str) -> Result<(u16, u16), NotBuckets> {
     let Some((first, last)) = part.split_once('-') else {
-        let only = number(part, part)?;
+        let only = parse_bucket(part, part)?;
         return Ok((only, only));
     };
-    let (first, last) = (number(first, part)?, number(last, part)?);
+    let (first, last) = (parse_bucket(first, part)?, parse_bucket(last, part)?);
     if first < last {
         Ok((first, last))
     } else {
@@ -225,9 +225,9 @@ fn range(part: &str) -> Result<(u16, u16), NotBuckets> {
 }
 
 /// Parses a bucket's number, without a sign or leading zeros. `part` is the enclosing range, for the error.
-fn number(text: &str, part: &str) -> Result<u16, NotBuckets> {
-    let plain = text == "0" || (!text.starts_with('0') && !text.is_empty());
-    if !plain || !text.bytes().all(|byte| byte.is_ascii_digit()) {
+fn parse_bucket(text: &str, part: &str) -> Result<u16, NotBuckets> {
+    let is_canonical = text == "0" || (!text.starts_with('0') && !text.is_empty());
+    if !is_canonical || !text.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(NotBuckets::NotARange(part.to_owned()));
     }
     let number = text.parse().ok().filter(|n| *n < BUCKETS);

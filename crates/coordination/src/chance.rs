@@ -7,24 +7,24 @@ use super::port::Moment;
 /// Generator of random numbers by `SplitMix64` (Steele, Lea, Flood 2014): good enough for jitter and for numbers
 /// that must differ.
 #[derive(Clone, Debug)]
-pub(super) struct Chance(u64);
+pub(super) struct Rng(u64);
 
-impl Chance {
+impl Rng {
     pub(super) const fn new(seed: u64) -> Self {
         Self(seed)
     }
 
     /// Returns the next random number (SplitMix64).
-    pub(super) const fn next(&mut self) -> u64 {
+    pub(super) const fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         mix_bits(self.0)
     }
 
     /// Returns a random time between half of `max` and `max`.
-    pub(super) fn jitter(&mut self, whole: Duration) -> Duration {
-        let half = whole / 2;
+    pub(super) fn jitter(&mut self, max: Duration) -> Duration {
+        let half = max / 2;
         let micros = u64::try_from(half.as_micros()).unwrap_or(u64::MAX);
-        half + Duration::from_micros(self.next() % micros.saturating_add(1))
+        half + Duration::from_micros(self.next_u64() % micros.saturating_add(1))
     }
 }
 
@@ -38,37 +38,37 @@ pub(super) const fn mix_bits(seed: u64) -> u64 {
 /// Pause before a failed request is tried again. It doubles with each failure, up to a maximum.
 #[derive(Clone, Debug)]
 pub(super) struct Backoff {
-    first: Duration,
-    most: Duration,
+    initial: Duration,
+    max: Duration,
     pause: Duration,
     until: Moment,
 }
 
 impl Backoff {
-    pub(super) const fn new(first: Duration, most: Duration) -> Self {
+    pub(super) const fn new(initial: Duration, max: Duration) -> Self {
         Self {
-            first,
-            most,
-            pause: first,
+            initial,
+            max,
+            pause: initial,
             until: Moment(0),
         }
     }
 
     /// Begins the pause before a failed request to the API server is tried again. The pause after the next failure
     /// will be twice as long, up to the maximum.
-    pub(super) fn failed(&mut self, now: Moment, chance: &mut Chance) {
-        self.until = now.after(chance.jitter(self.pause));
-        self.pause = (self.pause * 2).min(self.most);
+    pub(super) fn on_failure(&mut self, now: Moment, rng: &mut Rng) {
+        self.until = now.after(rng.jitter(self.pause));
+        self.pause = (self.pause * 2).min(self.max);
     }
 
     /// Resets the pause to its initial length after a success.
     pub(super) const fn reset(&mut self) {
-        self.pause = self.first;
+        self.pause = self.initial;
         self.until = Moment(0);
     }
 
     /// Returns when a request to the API server may be tried again after a failure. `None`: at once.
-    pub(super) fn waits(&self, now: Moment) -> Option<Moment> {
+    pub(super) fn retry_at(&self, now: Moment) -> Option<Moment> {
         (now < self.until).then_some(self.until)
     }
 }
@@ -79,21 +79,21 @@ mod tests {
 
     #[test]
     fn backoff_grows_to_its_cap_and_resets() {
-        let mut chance = Chance::new(1);
+        let mut chance = Rng::new(1);
         let (first, most) = (Duration::from_millis(50), Duration::from_secs(1));
         let mut backoff = Backoff::new(first, most);
-        assert_eq!(backoff.waits(Moment(0)), None);
+        assert_eq!(backoff.retry_at(Moment(0)), None);
         let mut longest = Duration::ZERO;
         for _ in 0..50 {
-            backoff.failed(Moment(0), &mut chance);
-            let until = backoff.waits(Moment(0)).unwrap();
+            backoff.on_failure(Moment(0), &mut chance);
+            let until = backoff.retry_at(Moment(0)).unwrap();
             assert!(until >= Moment(0).after(first / 2) && until <= Moment(0).after(most));
-            assert_eq!(backoff.waits(until), None);
+            assert_eq!(backoff.retry_at(until), None);
             longest = longest.max(until.since(Moment(0)));
         }
         assert!(longest > most / 2, "{longest:?}");
         backoff.reset();
-        backoff.failed(Moment(0), &mut chance);
-        assert!(backoff.waits(Moment(0)).unwrap() <= Moment(0).after(first));
+        backoff.on_failure(Moment(0), &mut chance);
+        assert!(backoff.retry_at(Moment(0)).unwrap() <= Moment(0).after(first));
     }
 }

@@ -20,46 +20,47 @@ use super::{
 pub(super) struct Contact {
     /// Maximum time between two confirmed renewals of this replica's Lease. After a longer one, the contact with
     /// the API server counts as lost.
-    gap: Duration,
-    late: Duration,
-    last: Option<Moment>,
-    since: Moment,
+    max_gap: Duration,
+    max_latency: Duration,
+    last_renewal: Option<Moment>,
+    unbroken_since: Moment,
     protocol: Protocol,
 }
 
 impl Contact {
     pub(super) fn new(timing: &Timing, protocol: Protocol) -> Self {
         Self {
-            gap: timing.renew_member + timing.late,
-            late: timing.late,
-            last: None,
-            since: Moment(0),
+            max_gap: timing.renew_member + timing.late,
+            max_latency: timing.late,
+            last_renewal: None,
+            unbroken_since: Moment(0),
             protocol,
         }
     }
 
     /// Records that the API server has confirmed a renewal of this replica's Lease, which was sent at `sent`. A gap
     /// before it, or a slow answer, restarts the period of unbroken contact.
-    pub(super) fn confirmed(&mut self, sent: Moment, now: Moment) {
-        if self.since(now).is_none() || now.since(sent) > self.late {
-            self.since = now;
+    pub(super) fn on_renewal(&mut self, sent: Moment, now: Moment) {
+        if self.unbroken_since(now).is_none() || now.since(sent) > self.max_latency {
+            self.unbroken_since = now;
         }
-        self.last = Some(now);
+        self.last_renewal = Some(now);
     }
 
     /// Returns since when this replica's contact with the API server is unbroken. `None`: there is no contact now.
-    pub(super) fn since(&self, now: Moment) -> Option<Moment> {
+    pub(super) fn unbroken_since(&self, now: Moment) -> Option<Moment> {
         if planted!(self.protocol, ClocksRunThroughOutage) {
             return Some(Moment(0));
         }
-        let last = self.last?;
-        (now.since(last) <= self.gap).then_some(self.since)
+        let last = self.last_renewal?;
+        (now.since(last) <= self.max_gap).then_some(self.unbroken_since)
     }
 
     /// Returns when a wait that began at `from` is over. The wait restarts whenever contact with the API server comes
     /// back after a gap. `None`: there is no contact now.
-    pub(super) fn due(&self, now: Moment, from: Moment, wait: Duration) -> Option<Moment> {
-        self.since(now).map(|since| since.max(from).after(wait))
+    pub(super) fn deadline(&self, now: Moment, from: Moment, wait: Duration) -> Option<Moment> {
+        self.unbroken_since(now)
+            .map(|since| since.max(from).after(wait))
     }
 }
 
@@ -81,29 +82,33 @@ mod tests {
     fn timer_runs_while_renewals_are_confirmed() {
         let mut contact = contact();
         let lease = Timing::default().lease;
-        assert_eq!(contact.due(secs(0), secs(0), lease), None);
+        assert_eq!(contact.deadline(secs(0), secs(0), lease), None);
         for at in [0, 5, 10, 15] {
-            contact.confirmed(secs(at), secs(at));
+            contact.on_renewal(secs(at), secs(at));
         }
-        assert_eq!(contact.due(secs(16), secs(3), lease), Some(secs(18)));
+        assert_eq!(contact.deadline(secs(16), secs(3), lease), Some(secs(18)));
     }
 
     #[test]
     fn gap_restarts_the_timer() {
         let mut contact = contact();
         let lease = Timing::default().lease;
-        contact.confirmed(secs(0), secs(0));
-        assert_eq!(contact.due(secs(8), secs(0), lease), None, "out of contact");
-        contact.confirmed(secs(60), secs(60));
-        assert_eq!(contact.due(secs(60), secs(0), lease), Some(secs(75)));
+        contact.on_renewal(secs(0), secs(0));
+        assert_eq!(
+            contact.deadline(secs(8), secs(0), lease),
+            None,
+            "out of contact"
+        );
+        contact.on_renewal(secs(60), secs(60));
+        assert_eq!(contact.deadline(secs(60), secs(0), lease), Some(secs(75)));
     }
 
     #[test]
     fn a_late_answer_is_a_gap() {
         let mut contact = contact();
-        contact.confirmed(secs(0), secs(0));
-        contact.confirmed(secs(3), secs(6));
-        assert_eq!(contact.since(secs(6)), Some(secs(6)));
+        contact.on_renewal(secs(0), secs(0));
+        contact.on_renewal(secs(3), secs(6));
+        assert_eq!(contact.unbroken_since(secs(6)), Some(secs(6)));
     }
 
     proptest! {
@@ -117,9 +122,9 @@ mod tests {
             let (mut now, mut confirmed) = (0, Vec::new());
             for step in steps {
                 now += step;
-                contact.confirmed(secs(now), secs(now));
+                contact.on_renewal(secs(now), secs(now));
                 confirmed.push(now);
-                let due = contact.due(secs(now), secs(0), lease).unwrap();
+                let due = contact.deadline(secs(now), secs(0), lease).unwrap();
                 if due <= secs(now) {
                     let covered = confirmed.windows(2).rev().take_while(|w| w[1] - w[0] <= 7);
                     let run: u64 = covered.map(|w| w[1] - w[0]).sum();

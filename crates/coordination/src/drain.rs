@@ -17,7 +17,7 @@ use super::{
     port::Moment,
     protocol::planted,
     records::MemberState,
-    register::Register,
+    register::Membership,
     view::View,
 };
 
@@ -32,9 +32,9 @@ pub(super) struct Drain {
 
 /// State that the drain of this replica reads or changes: its view of the fleet, its member Lease, its part in the
 /// leader election, its buckets, and the queue of actions to carry out.
-pub(super) struct Parts<'a> {
+pub(super) struct DrainParts<'a> {
     pub(super) view: &'a View,
-    pub(super) register: &'a mut Register,
+    pub(super) membership: &'a mut Membership,
     pub(super) elector: &'a mut Elector,
     pub(super) owner: &'a mut Owner,
     pub(super) out: &'a mut Out,
@@ -47,7 +47,7 @@ impl Drain {
     }
 
     /// Cancels the drain of this replica, so that it may own buckets again. Returns false if it is too late for that.
-    pub(super) fn take_back(&mut self) -> bool {
+    pub(super) fn cancel(&mut self) -> bool {
         if !self.leaving {
             self.since = None;
         }
@@ -62,50 +62,50 @@ impl Drain {
     /// Returns whether this replica is handing the leadership to another one. It then no longer writes the
     /// ShardMap, but leaves that to the next leader. If it began to move a bucket now, nobody would work on the
     /// bucket until the next leader completes the move.
-    pub(super) fn gives_lead_away(&self, now: Moment, view: &View) -> bool {
-        let asked = match self.since {
+    pub(super) fn is_stepping_down(&self, now: Moment, view: &View) -> bool {
+        let is_draining = match self.since {
             Some(since) => now < since.after(view.timing.drain),
-            None => view.stays,
+            None => view.cordoned,
         };
-        asked && heir(view).is_some()
+        is_draining && successor(view).is_some()
     }
 
     /// Advances this replica's drain: hands over the leadership, waits until other pods have taken its buckets (shards)
     /// or the deadline has passed, then leaves the fleet. A cordoned replica only gives up the leadership.
-    pub(super) fn step(&mut self, now: Moment, parts: Parts<'_>) {
+    pub(super) fn step(&mut self, now: Moment, parts: DrainParts<'_>) {
         let Some(since) = self.since else {
-            if parts.view.stays {
+            if parts.view.cordoned {
                 step_down(now, parts);
             }
             return;
         };
-        let Parts {
+        let DrainParts {
             view,
-            register,
+            membership,
             elector,
             owner,
             out,
         } = parts;
-        if register.has_ended() {
+        if membership.has_ended() {
             return;
         }
-        let Some(me) = &view.holder else {
-            register.end(out);
+        let Some(me) = &view.identity else {
+            membership.end(out);
             return;
         };
         let deadline = since.after(view.timing.drain);
         if self.leaving {
             // The last write of the Lease is optional: without it, other replicas detect the exit by themselves.
-            let last = deadline.after(view.timing.late);
-            if last <= now {
-                register.end(out);
+            let give_up_at = deadline.after(view.timing.late);
+            if give_up_at <= now {
+                membership.end(out);
             } else {
-                out.wake_at(last);
+                out.wake_at(give_up_at);
             }
             return;
         }
         let overdue = deadline <= now;
-        let heir = heir(view);
+        let heir = successor(view);
         if elector.term().is_some() && !overdue && heir.is_some() {
             elector.release(now, view, heir, out);
             out.wake_at(deadline);
@@ -113,26 +113,28 @@ impl Drain {
         }
         let alone = heir.is_none();
         if alone && !overdue {
-            owner.finish(out);
+            owner.stop_all(out);
         }
-        let granted = view
+        let is_assigned = view
             .map
             .as_ref()
             .is_some_and(|map| map.grants.values().any(|grant| grant.owner == *me));
         // While the ShardMap lists this pod as Active, its next version may still assign buckets to it.
         let state = view.map.as_ref().and_then(|map| map.state(me));
-        let passed_over = matches!(
+        let excluded = matches!(
             state,
             None | Some(MemberState::Draining | MemberState::Down)
         );
-        let given = owner.held() == 0 && !granted && passed_over && register.lease_shows_drain();
-        let done = given || (alone && owner.idle()) || planted!(view.protocol, EarlyGoodbye);
+        let handed_over =
+            owner.held_count() == 0 && !is_assigned && excluded && membership.lease_shows_drain();
+        let done =
+            handed_over || (alone && owner.is_idle()) || planted!(view.protocol, EarlyGoodbye);
         if !done && !overdue {
             out.wake_at(deadline);
             return;
         }
         if !done {
-            let left = owner.held();
+            let left = owner.held_count();
             out.emit(Event::DrainOverdue { left });
         }
         if elector.term().is_some() && !overdue {
@@ -142,23 +144,23 @@ impl Drain {
         }
         self.leaving = true;
         owner.drop_all(out);
-        register.leave();
+        membership.leave();
         out.wake_at(deadline.after(view.timing.late));
     }
 }
 
 /// Gives up the leadership if another replica can take it, because a pod without buckets shouldn't lead the fleet.
-fn step_down(now: Moment, parts: Parts<'_>) {
-    let heir = heir(parts.view);
-    if parts.view.holder.is_some() && parts.elector.term().is_some() && heir.is_some() {
+fn step_down(now: Moment, parts: DrainParts<'_>) {
+    let heir = successor(parts.view);
+    if parts.view.identity.is_some() && parts.elector.term().is_some() && heir.is_some() {
         parts.elector.release(now, parts.view, heir, parts.out);
     }
 }
 
 /// Returns the preferred next leader: the eligible replica with the newest build, and of several the first by name.
 /// `None`: no other replica can lead.
-fn heir(view: &View) -> Option<Holder> {
-    view.heirs()
+fn successor(view: &View) -> Option<Holder> {
+    view.successors()
         .max_by(|(one, a), (other, b)| newer(&a.build, &b.build).then_with(|| other.cmp(one)))
         .map(|(holder, _)| holder.clone())
 }

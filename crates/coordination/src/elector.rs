@@ -16,9 +16,9 @@ mod opening;
 
 use std::sync::Arc;
 
-use self::opening::Opening;
+use self::opening::Vacancy;
 use super::{
-    chance::{Backoff, Chance},
+    chance::{Backoff, Rng},
     damping::Damping,
     event::{Deposed, Event},
     names::{Holder, REACHABLE},
@@ -42,15 +42,15 @@ struct Leading {
 pub(super) struct Elector {
     leading: Option<Leading>,
     /// True if the leader Lease must be read before the next write, because its stored state is uncertain.
-    unsure: bool,
+    must_read: bool,
     /// True if the next write of the leader Lease must raise the term, to tell this leadership from earlier ones.
-    bump: bool,
+    must_bump: bool,
     /// Highest term that this process has had or tried to get.
-    term: u64,
+    max_term: u64,
     damping: Damping,
-    damped: bool,
+    penalty_logged: bool,
     backoff: Backoff,
-    opening: Option<Opening>,
+    vacancy: Option<Vacancy>,
 }
 
 impl Elector {
@@ -58,13 +58,13 @@ impl Elector {
         let timing = &view.timing;
         Self {
             leading: None,
-            unsure: true,
-            bump: false,
-            term: 0,
+            must_read: true,
+            must_bump: false,
+            max_term: 0,
             damping: Damping::new(timing.lease, timing.damp_most),
-            damped: false,
+            penalty_logged: false,
             backoff: Backoff::new(timing.retry, timing.retry_most),
-            opening: None,
+            vacancy: None,
         }
     }
 
@@ -75,39 +75,39 @@ impl Elector {
 
     /// Returns the end of this replica's penalty for having been deposed as leader while it still ran. Until then, it
     /// must wait for the leader Lease to expire, even if the leader is declared dead. `None`: it has no penalty.
-    pub(super) fn damped(&self, view: &View, now: Moment) -> Option<Moment> {
+    pub(super) fn penalty_end(&self, view: &View, now: Moment) -> Option<Moment> {
         // A replica without peers can't disturb another leader, so it needs no penalty.
         let alone = !view.may_have_peers();
         if alone || planted!(view.protocol, NoDamping) {
             return None;
         }
-        self.damping.until(now)
+        self.damping.penalty_end(now)
     }
 
     /// Makes the next write of the leader Lease raise the term. That is needed if the stored ShardMap is missing or was
     /// written by another leader, or if the API server refuses the present term.
-    pub(super) const fn bump(&mut self) {
-        self.bump = true;
+    pub(super) const fn bump_term(&mut self) {
+        self.must_bump = true;
     }
 
     /// Returns whether the term must still be raised. Until then nothing should be written under the present term.
-    pub(super) const fn bumping(&self) -> bool {
-        self.bump
+    pub(super) const fn is_bumping(&self) -> bool {
+        self.must_bump
     }
 
     /// Ends this replica's leadership, if any, because the replica was declared dead or replaced by another process.
-    pub(super) fn died(&mut self, now: Moment, out: &mut Out) {
+    pub(super) fn on_death(&mut self, now: Moment, out: &mut Out) {
         if self.leading.take().is_some() {
-            self.damping.deposed(now);
+            self.damping.penalize(now);
             out.emit(Event::Deposed(Deposed::Died));
         }
-        self.bump = false;
+        self.must_bump = false;
     }
 
     /// Checks the state of the leader Lease that a watch has shown. If this replica leads and did not write that
     /// state, it reads the Lease again.
     pub(super) fn on_lease_seen(&mut self, view: &View) {
-        let (Some(leading), Some(observed)) = (&self.leading, &view.leader) else {
+        let (Some(leading), Some(observed)) = (&self.leading, &view.leader_lease) else {
             return;
         };
         let ours = observed.record.as_ref().is_some_and(|record| {
@@ -115,7 +115,7 @@ impl Elector {
                 && record.term == leading.record.term
                 && record.renewals <= leading.record.renewals + 1
         });
-        self.unsure |= !ours;
+        self.must_read |= !ours;
     }
 
     /// Releases the leader Lease, so that the replica `heir` can take it first. Does nothing while another request
@@ -130,7 +130,8 @@ impl Elector {
         let Some(leading) = &self.leading else {
             return;
         };
-        if out.busy(&Object::Leader) || self.unsure || self.backoff.waits(now).is_some() {
+        if out.in_flight(&Object::Leader) || self.must_read || self.backoff.retry_at(now).is_some()
+        {
             return;
         }
         let record = LeaderRecord {
@@ -142,24 +143,24 @@ impl Elector {
             term: leading.record.term,
         };
         let resource_version = Arc::clone(&leading.resource_version);
-        replace(now, Purpose::Release, record, resource_version, out);
+        replace_lease(now, Purpose::Release, record, resource_version, out);
     }
 
     /// Sends the next request about the leader Lease, if one is due.
     pub(super) fn step(&mut self, now: Moment, view: &View, out: &mut Out) {
-        if view.holder.is_none() {
+        if view.identity.is_none() {
             return;
         }
-        if out.busy(&Object::Leader) {
+        if out.in_flight(&Object::Leader) {
             return;
         }
-        if let Some(until) = self.backoff.waits(now) {
+        if let Some(until) = self.backoff.retry_at(now) {
             out.wake_at(until);
             return;
         }
-        if self.unsure {
-            self.unsure = false;
-            out.ask(now, Object::Leader, Purpose::Read, Op::Read);
+        if self.must_read {
+            self.must_read = false;
+            out.request(now, Object::Leader, Purpose::Read, Op::Read);
             return;
         }
         match self.leading.take() {
@@ -170,8 +171,8 @@ impl Elector {
 
     /// Renews the leader Lease if that is due, or writes it with a higher term.
     fn renew_if_due(&mut self, now: Moment, view: &View, leading: Leading, out: &mut Out) {
-        if self.bump || now >= leading.renew_at {
-            let term = if self.bump {
+        if self.must_bump || now >= leading.renew_at {
+            let term = if self.must_bump {
                 self.next_term(view, leading.record.term)
             } else {
                 leading.record.term
@@ -187,7 +188,7 @@ impl Elector {
             } else {
                 Arc::clone(&leading.resource_version)
             };
-            replace(now, Purpose::Keep, record, resource_version, out);
+            replace_lease(now, Purpose::RenewLead, record, resource_version, out);
         } else {
             out.wake_at(leading.renew_at);
         }
@@ -196,113 +197,119 @@ impl Elector {
 
     /// Takes the leader Lease if it is free and it is this replica's turn.
     fn campaign(&mut self, now: Moment, view: &View, out: &mut Out) {
-        let Some(observed) = &view.leader else {
-            out.ask(now, Object::Leader, Purpose::Read, Op::Read);
+        let Some(observed) = &view.leader_lease else {
+            out.request(now, Object::Leader, Purpose::Read, Op::Read);
             return;
         };
-        if view.leading() == view.holder.as_ref() {
+        if view.leader_id() == view.identity.as_ref() {
             // The Lease seems to name this replica, after a lost answer or a manual edit. A read confirms that.
-            out.ask(now, Object::Leader, Purpose::Read, Op::Read);
+            out.request(now, Object::Leader, Purpose::Read, Op::Read);
             return;
         }
-        if !view.may_lead() || view.contact.since(now).is_none() {
-            self.opening = None;
+        if !view.may_lead() || view.contact.unbroken_since(now).is_none() {
+            self.vacancy = None;
             return;
         }
-        self.opening = Opening::found(now, view, self.opening.as_ref());
-        let Some(opening) = &self.opening else {
-            if let Some(until) = Opening::stale(now, view) {
+        self.vacancy = Vacancy::detect(now, view, self.vacancy.as_ref());
+        let Some(vacancy) = &self.vacancy else {
+            if let Some(until) = Vacancy::expiry(now, view) {
                 out.wake_at(until);
             }
             return;
         };
-        let mut turn = opening.turn(view);
+        let mut acquire_at = vacancy.acquire_at(view);
         // A recently deposed leader waits until its penalty ends or the Lease expires, whichever comes first.
-        if let Some(until) = self.damped(view, now).filter(|_| opening.early) {
-            if !self.damped {
+        if let Some(until) = self.penalty_end(view, now).filter(|_| vacancy.unexpired) {
+            if !self.penalty_logged {
                 out.emit(Event::Damped);
             }
-            self.damped = true;
-            turn = turn.max(until);
-            if let Some(stale) = Opening::stale(now, view) {
-                turn = turn.min(stale);
+            self.penalty_logged = true;
+            acquire_at = acquire_at.max(until);
+            if let Some(expiry) = Vacancy::expiry(now, view) {
+                acquire_at = acquire_at.min(expiry);
             }
         } else {
-            self.damped = false;
+            self.penalty_logged = false;
         }
-        if now < turn {
-            out.wake_at(turn);
+        if now < acquire_at {
+            out.wake_at(acquire_at);
             return;
         }
-        self.take(now, view, observed.resource_version.clone(), out);
+        self.acquire(now, view, observed.resource_version.clone(), out);
     }
 
     /// Tries to acquire the leader Lease under a new term: replaces it at `version`, or creates it if there is none.
-    fn take(&mut self, now: Moment, view: &View, at: Option<ResourceVersion>, out: &mut Out) {
-        let stored = view.leader.as_ref().and_then(|l| l.record.as_ref());
+    fn acquire(
+        &mut self,
+        now: Moment,
+        view: &View,
+        version: Option<ResourceVersion>,
+        out: &mut Out,
+    ) {
+        let stored = view.leader_lease.as_ref().and_then(|l| l.record.as_ref());
         let term = self.next_term(view, stored.map_or(0, |record| record.term));
         let record = LeaderRecord {
-            holder: view.holder.clone(),
+            holder: view.identity.clone(),
             pod_uid: Arc::clone(&view.me.pod_uid),
             term,
             renewals: stored.map_or(0, |record| record.renewals) + 1,
             renewed: now,
             heir: None,
         };
-        let Some(at) = at else {
+        let Some(version) = version else {
             let op = Op::Create(Record::Leader(record));
-            out.ask(now, Object::Leader, Purpose::Take, op);
+            out.request(now, Object::Leader, Purpose::Acquire, op);
             return;
         };
-        let at = if planted!(view.protocol, TakeByPatch) {
+        let version = if planted!(view.protocol, TakeByPatch) {
             Arc::from("")
         } else {
-            at
+            version
         };
-        replace(now, Purpose::Take, record, at, out);
+        replace_lease(now, Purpose::Acquire, record, version, out);
     }
 
     /// Returns the term for the next leadership. It is above all terms under which anything could still be written: the
     /// Lease's, the ShardMap's, and those that this process has tried or knows of.
     fn next_term(&mut self, view: &View, stored: u64) -> u64 {
-        let (own, lease) = if planted!(view.protocol, TermFromLeaseAlone) {
+        let (own, known) = if planted!(view.protocol, TermFromLeaseAlone) {
             (0, 0)
         } else {
-            (self.term, view.term_anywhere())
+            (self.max_term, view.max_known_term())
         };
-        self.term = [stored, view.map_term(), own]
+        self.max_term = [stored, view.max_map_term(), own]
             .into_iter()
             // A term that is only remembered is ignored if no valid term is left above it.
-            .chain((lease + 1 < REACHABLE).then_some(lease))
+            .chain((known + 1 < REACHABLE).then_some(known))
             .filter(|term| *term < REACHABLE)
             .fold(0, u64::max)
             + 1;
-        self.term
+        self.max_term
     }
 
     /// Handles the API server's answer to a request about the leader Lease. `view` already contains the answer.
-    pub(super) fn answered(
+    pub(super) fn on_answer(
         &mut self,
         now: Moment,
-        asked: (&Purpose, Moment),
+        request: (&Purpose, Moment),
         answer: &Answer,
         view: &View,
-        (chance, out): (&mut Chance, &mut Out),
+        (rng, out): (&mut Rng, &mut Out),
     ) {
         match answer {
             Answer::Done(_) | Answer::Absent => {
                 self.backoff.reset();
-                self.adopt_stored_lease(now, asked, view, out);
+                self.adopt_stored_lease(now, request, view, out);
             }
-            Answer::Conflict | Answer::Exists => self.unsure = true,
+            Answer::Conflict | Answer::Exists => self.must_read = true,
             Answer::Refused(why) => {
                 out.emit(Event::WriteRefused(Arc::clone(why)));
-                self.unsure = true;
-                self.backoff.failed(now, chance);
+                self.must_read = true;
+                self.backoff.on_failure(now, rng);
             }
             Answer::Unknown => {
-                self.unsure = true;
-                self.backoff.failed(now, chance);
+                self.must_read = true;
+                self.backoff.on_failure(now, rng);
             }
         }
     }
@@ -311,28 +318,28 @@ impl Elector {
     fn adopt_stored_lease(
         &mut self,
         now: Moment,
-        asked: (&Purpose, Moment),
+        request: (&Purpose, Moment),
         view: &View,
         out: &mut Out,
     ) {
-        let (purpose, sent) = asked;
-        let found = view.leader.as_ref().and_then(|observed| {
+        let (purpose, sent) = request;
+        let own_lease = view.leader_lease.as_ref().and_then(|observed| {
             let record = observed.record.clone()?;
             let holder = record.holder.clone()?;
-            let at = observed.resource_version.clone()?;
-            (Some(&holder) == view.holder.as_ref()).then_some((record, at))
+            let version = observed.resource_version.clone()?;
+            (Some(&holder) == view.identity.as_ref()).then_some((record, version))
         });
         let before = self.leading.take();
-        match found {
+        match own_lease {
             Some((record, resource_version)) => {
                 let term = record.term;
-                if *purpose == Purpose::Keep {
-                    self.bump = false;
+                if *purpose == Purpose::RenewLead {
+                    self.must_bump = false;
                 }
                 // A term that this process never tried comes from a manual edit. Another leader may have used it, so it
                 // is raised before anything is written under it.
-                self.bump |= *purpose == Purpose::Read && term != self.term;
-                self.term = self.term.max(term);
+                self.must_bump |= *purpose == Purpose::Read && term != self.max_term;
+                self.max_term = self.max_term.max(term);
                 // A record that a read found may be about to expire: it is renewed at once.
                 let renew_at = if *purpose == Purpose::Read {
                     now
@@ -342,7 +349,7 @@ impl Elector {
                 if before.is_none_or(|before| before.record.term != term) {
                     out.emit(Event::Leads { term });
                 }
-                self.opening = None;
+                self.vacancy = None;
                 self.leading = Some(Leading {
                     record,
                     resource_version,
@@ -350,13 +357,13 @@ impl Elector {
                 });
             }
             None if before.is_some() => {
-                self.bump = false;
+                self.must_bump = false;
                 if *purpose == Purpose::Release {
                     out.emit(Event::Deposed(Deposed::Released));
                 } else {
                     // The penalty applies only if another replica took over, not if the Lease was deleted by hand.
-                    if view.leading().is_some() {
-                        self.damping.deposed(now);
+                    if view.leader_id().is_some() {
+                        self.damping.penalize(now);
                     }
                     out.emit(Event::Deposed(Deposed::Lost));
                 }
@@ -366,7 +373,7 @@ impl Elector {
     }
 }
 
-fn replace(
+fn replace_lease(
     now: Moment,
     purpose: Purpose,
     record: LeaderRecord,
@@ -377,7 +384,7 @@ fn replace(
         record: Record::Leader(record),
         resource_version,
     };
-    out.ask(now, Object::Leader, purpose, op);
+    out.request(now, Object::Leader, purpose, op);
 }
 
 #[cfg(test)]

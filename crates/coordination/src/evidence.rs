@@ -27,7 +27,7 @@ use std::{
 
 use self::suspect::{Suspect, Verdict};
 use super::{
-    chance::Chance,
+    chance::Rng,
     event::{Event, Evidence as Why},
     message::{Body, Vote},
     names::Holder,
@@ -35,7 +35,7 @@ use super::{
     port::{Answer, Link, Moment, Object, Op, Record},
     records::{Challenge, Life, MemberRecord},
     timing::Timing,
-    view::{Fate, View},
+    view::{Liveness, View},
 };
 
 /// Role of this replica: it leads the fleet, led it a short while ago, or follows. The leader may declare any other
@@ -45,21 +45,21 @@ pub(super) struct Role {
     pub(super) leads: bool,
     /// End of this replica's penalty for having been deposed as leader while it still ran. Until then, it may declare
     /// the leader dead only if the leader's member Lease has expired. `None`: it has no penalty.
-    pub(super) damped: Option<Moment>,
+    pub(super) penalty_end: Option<Moment>,
 }
 
 /// Evidence that this replica has collected against other replicas that may be dead.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Evidence {
+pub(super) struct Detector {
     suspects: BTreeMap<Holder, Suspect>,
     /// Since when this replica leads the fleet. `None`: it doesn't lead.
-    leads: Option<Moment>,
+    leader_since: Option<Moment>,
 }
 
-impl Evidence {
+impl Detector {
     /// Records whether this replica itself reaches the replica `suspect`, and sends the result as a vote: to the
     /// leader, or to all others if there is no leader or the leader is the suspect.
-    pub(super) fn link(
+    pub(super) fn on_link(
         &mut self,
         now: Moment,
         view: &View,
@@ -68,7 +68,7 @@ impl Evidence {
         out: &mut Out,
     ) {
         let entry = self.suspects.entry(suspect.clone()).or_default();
-        let before = entry.mine(link, now);
+        let before = entry.set_own_link(link, now);
         if link == Link::Reached && before.is_none_or(|before| before == Link::Reached) {
             return;
         }
@@ -82,11 +82,11 @@ impl Evidence {
                 age: Duration::ZERO,
             })
         };
-        match view.leading() {
-            Some(leader) if leader != suspect && Some(leader) != view.holder.as_ref() => {
+        match view.leader_id() {
+            Some(leader) if leader != suspect && Some(leader) != view.identity.as_ref() => {
                 out.send(leader, vote());
             }
-            Some(leader) if Some(leader) == view.holder.as_ref() => {}
+            Some(leader) if Some(leader) == view.identity.as_ref() => {}
             Some(_) | None => {
                 for (peer, _) in view.peers().filter(|(peer, _)| *peer != suspect) {
                     out.send(peer, vote());
@@ -96,28 +96,30 @@ impl Evidence {
     }
 
     /// Records another replica's vote on whether a suspect can be reached.
-    pub(super) fn vote(&mut self, now: Moment, view: &View, from: &Holder, vote: &Vote) {
-        if Some(&vote.suspect) == view.holder.as_ref() || vote.age > view.timing.vote {
+    pub(super) fn on_vote(&mut self, now: Moment, view: &View, from: &Holder, vote: &Vote) {
+        if Some(&vote.suspect) == view.identity.as_ref() || vote.age > view.timing.vote {
             return;
         }
         let known = view.listed_holders().contains(&vote.suspect);
         if known {
             let at = now.before(vote.age);
             let entry = self.suspects.entry(vote.suspect.clone()).or_default();
-            entry.voted(from.clone(), vote.link, at);
+            entry.add_vote(from.clone(), vote.link, at);
         }
     }
 
     /// Returns whether most of the others couldn't reach a replica for so long that it should have no buckets.
-    pub(super) fn unreachable(&self, holder: &Holder) -> bool {
-        self.suspects.get(holder).is_some_and(Suspect::unreachable)
+    pub(super) fn is_unreachable(&self, holder: &Holder) -> bool {
+        self.suspects
+            .get(holder)
+            .is_some_and(Suspect::is_unreachable)
     }
 
     /// Returns the replicas that a majority of the others couldn't reach for 30 s. Their buckets move away.
     pub(super) fn all_unreachable(&self) -> BTreeSet<Holder> {
         self.suspects
             .iter()
-            .filter(|(_, suspect)| suspect.unreachable())
+            .filter(|(_, suspect)| suspect.is_unreachable())
             .map(|(holder, _)| holder.clone())
             .collect()
     }
@@ -125,40 +127,40 @@ impl Evidence {
     /// Checks whether other replicas are dead: reads their Leases, asks them whether they live, or declares them
     /// dead, as far as that is due.
     pub(super) fn step(&mut self, now: Moment, view: &View, role: Role, out: &mut Out) {
-        self.leads = match (role.leads, self.leads) {
+        self.leader_since = match (role.leads, self.leader_since) {
             (true, None) => Some(now),
             (true, since) => since,
             (false, _) => None,
         };
-        let named = view.listed_holders();
+        let listed = view.listed_holders();
         self.suspects.retain(|holder, _| {
-            (named.contains(holder) || view.links.contains_key(holder))
-                && view.fate(holder) != Fate::Dead
+            (listed.contains(holder) || view.links.contains_key(holder))
+                && view.liveness(holder) != Liveness::Dead
         });
-        if view.holder.is_none() || view.contact.since(now).is_none() {
+        if view.identity.is_none() || view.contact.unbroken_since(now).is_none() {
             return;
         }
-        for holder in named {
-            if view.fate(&holder) == Fate::Dead {
+        for holder in listed {
+            if view.liveness(&holder) == Liveness::Dead {
                 continue;
             }
             let suspect = self.suspects.entry(holder.clone()).or_default();
-            suspect.reach(now, view, &holder, self.leads, out);
+            suspect.update_reach(now, view, &holder, self.leader_since, out);
             judge(now, view, role, (&holder, suspect), out);
         }
     }
 
     /// Handles the API server's answer to a request about another replica's member Lease. The caller has recorded
     /// the answer in the `View` already.
-    pub(super) fn answered(
+    pub(super) fn on_answer(
         &mut self,
         now: Moment,
         holder: &Holder,
-        asked: (&Purpose, Moment),
+        request: (&Purpose, Moment),
         answer: &Answer,
-        (timing, chance, out): (&Timing, &mut Chance, &mut Out),
+        (timing, rng, out): (&Timing, &mut Rng, &mut Out),
     ) {
-        let (purpose, sent) = asked;
+        let (purpose, sent) = request;
         let suspect = self.suspects.entry(holder.clone()).or_default();
         match (answer, purpose) {
             (Answer::Done(_), Purpose::Mark(_, why)) => {
@@ -167,26 +169,26 @@ impl Evidence {
             }
             (Answer::Done(stored), Purpose::Challenge(_)) => {
                 out.emit(Event::Challenged(holder.clone()));
-                suspect.challenged(sent, now, timing, Arc::clone(&stored.resource_version));
+                suspect.on_challenged(sent, now, timing, Arc::clone(&stored.resource_version));
             }
             (Answer::Done(_) | Answer::Absent, _) => suspect.request_answered(),
             (Answer::Conflict | Answer::Exists, _) => suspect.discard_evidence(),
             (Answer::Refused(why), _) => {
                 out.emit(Event::WriteRefused(Arc::clone(why)));
-                suspect.failed(now, timing, chance);
+                suspect.on_failure(now, timing, rng);
             }
-            (Answer::Unknown, _) => suspect.failed(now, timing, chance),
+            (Answer::Unknown, _) => suspect.on_failure(now, timing, rng),
         }
     }
 }
 
 /// Writes a liveness challenge into the member Lease of `holder`, which must renew the Lease to prove it lives.
 fn challenge(now: Moment, view: &View, holder: &Holder, out: &mut Out) {
-    let Some(by) = view.holder.clone() else {
+    let Some(by) = view.identity.clone() else {
         return;
     };
-    let observed = view.roster.get(&holder.pod);
-    let Some((record, at)) =
+    let observed = view.leases.get(&holder.pod);
+    let Some((record, version)) =
         observed.and_then(|o| o.record.clone().zip(o.resource_version.clone()))
     else {
         return;
@@ -197,10 +199,10 @@ fn challenge(now: Moment, view: &View, holder: &Holder, out: &mut Out) {
     };
     let op = Op::Replace {
         record: Record::Member(record),
-        resource_version: at,
+        resource_version: version,
     };
     let object = Object::Member(holder.pod.clone());
-    out.ask(now, object, Purpose::Challenge(holder.clone()), op);
+    out.request(now, object, Purpose::Challenge(holder.clone()), op);
 }
 
 /// Declares a replica dead, by a write to its member Lease at the known version, or by creating the Lease if there
@@ -212,7 +214,7 @@ fn mark_dead(
     (why, unconditional): (Why, bool),
     out: &mut Out,
 ) {
-    let observed = view.roster.get(&holder.pod);
+    let observed = view.leases.get(&holder.pod);
     let stored = observed.and_then(|observed| observed.record.clone());
     let record = MemberRecord {
         life: Life::Marked,
@@ -223,8 +225,8 @@ fn mark_dead(
         holder: holder.clone(),
         ..record
     });
-    let at = observed.and_then(|observed| observed.resource_version.clone());
-    let op = match at {
+    let version = observed.and_then(|observed| observed.resource_version.clone());
+    let op = match version {
         Some(_) if unconditional => Op::Replace {
             record,
             resource_version: Arc::from(""),
@@ -236,21 +238,21 @@ fn mark_dead(
         None => Op::Create(record),
     };
     let object = Object::Member(holder.pod.clone());
-    out.ask(now, object, Purpose::Mark(holder.clone(), why), op);
+    out.request(now, object, Purpose::Mark(holder.clone(), why), op);
 }
 
 /// Creates a member Lease that only says that `holder` is dead, for a replica whose own Lease is gone.
 fn placeholder_record(view: &View, holder: &Holder) -> MemberRecord {
-    let nothing: Arc<str> = Arc::from("");
+    let empty: Arc<str> = Arc::from("");
     MemberRecord {
         holder: holder.clone(),
         claim: 0,
-        pod_uid: Arc::clone(&nothing),
-        address: Arc::clone(&nothing),
+        pod_uid: Arc::clone(&empty),
+        address: Arc::clone(&empty),
         region: Arc::clone(&view.me.region),
-        zone: Arc::clone(&nothing),
+        zone: Arc::clone(&empty),
         weight: 0,
-        build: nothing,
+        build: empty,
         protocol: view.me.protocol,
         ready: false,
         draining: false,
@@ -266,7 +268,7 @@ fn placeholder_record(view: &View, holder: &Holder) -> MemberRecord {
 
 /// Returns the earliest time at which this replica may declare `holder` dead. The leader may do so at once. Other
 /// replicas may judge only the leader, staggered by their rank as successors. `None`: never.
-fn turn(
+fn earliest_mark(
     now: Moment,
     view: &View,
     role: Role,
@@ -276,13 +278,13 @@ fn turn(
     if role.leads {
         return Some(now);
     }
-    if view.leading() != Some(holder) || !view.may_lead() {
+    if view.leader_id() != Some(holder) || !view.may_lead() {
         return None;
     }
-    let term = view.leader.as_ref()?.record.as_ref()?.term;
-    let begun = suspect.begun().unwrap_or(now);
-    let turn = begun.after(view.timing.step * view.rank(term));
-    Some(role.damped.map_or(turn, |damped| damped.max(turn)))
+    let term = view.leader_lease.as_ref()?.record.as_ref()?.term;
+    let since = suspect.lost_since().unwrap_or(now);
+    let at = since.after(view.timing.step * view.election_rank(term));
+    Some(role.penalty_end.map_or(at, |end| end.max(at)))
 }
 
 /// Takes the next step against a replica that may be dead: reads its Lease, challenges it, or declares it dead.
@@ -294,20 +296,20 @@ fn judge(
     out: &mut Out,
 ) {
     let object = Object::Member(holder.pod.clone());
-    if out.busy(&object) {
+    if out.in_flight(&object) {
         return;
     }
-    if let Some(until) = suspect.waits(now) {
+    if let Some(until) = suspect.retry_at(now) {
         out.wake_at(until);
         return;
     }
-    let Some(turn) = turn(now, view, role, holder, suspect) else {
+    let Some(not_before) = earliest_mark(now, view, role, holder, suspect) else {
         return;
     };
-    match suspect.verdict(now, view, holder, turn) {
+    match suspect.verdict(now, view, holder, not_before) {
         Verdict::Nothing => {}
         Verdict::Later(moment) => out.wake_at(moment),
-        Verdict::Read => out.ask(now, object, Purpose::Check(holder.clone()), Op::Read),
+        Verdict::Read => out.request(now, object, Purpose::ReadPeer(holder.clone()), Op::Read),
         Verdict::Answered => {
             out.emit(Event::Answered(holder.clone()));
             out.wake_at(now);

@@ -128,12 +128,12 @@ pub fn explain(
     let accounts = accounts(wanted);
     let choices: Vec<Choice> = choices(wanted, bucket)
         .into_iter()
-        .map(|holder| choice(wanted, &accounts, holder))
+        .map(|holder| to_choice(wanted, &accounts, holder))
         .collect();
     let load = wanted.loads.get(&bucket).copied().unwrap_or(0);
     let grant = map.grants.get(&bucket);
     Explanation {
-        why: why(map, wanted, bucket, &choices),
+        why: find_reason(map, wanted, bucket, &choices),
         bucket,
         load: Some(load),
         owner: grant.map(|grant| (grant.owner.clone(), grant.epoch)),
@@ -142,7 +142,7 @@ pub fn explain(
     }
 }
 
-fn choice(wanted: &Wanted, accounts: &BTreeMap<Holder, Account>, holder: Holder) -> Choice {
+fn to_choice(wanted: &Wanted, accounts: &BTreeMap<Holder, Account>, holder: Holder) -> Choice {
     let account = accounts.get(&holder);
     let zone = wanted
         .candidates
@@ -157,7 +157,7 @@ fn choice(wanted: &Wanted, accounts: &BTreeMap<Holder, Account>, holder: Holder)
 }
 
 /// Returns why a bucket (shard) has its present owner. `choices` are the eligible pods, the most preferred first.
-fn why(map: &ShardMapSpec, wanted: &Wanted, bucket: Bucket, choices: &[Choice]) -> Why {
+fn find_reason(map: &ShardMapSpec, wanted: &Wanted, bucket: Bucket, choices: &[Choice]) -> Why {
     let Some(grant) = map.grants.get(&bucket) else {
         return Why::Unowned;
     };

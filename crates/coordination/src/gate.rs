@@ -20,30 +20,30 @@ use super::{
 /// buckets.
 #[derive(Clone, Debug)]
 pub(super) struct Gate {
-    wait: Duration,
+    timeout: Duration,
     open: bool,
-    mapped: Option<Moment>,
+    map_seen_at: Option<Moment>,
     protocol: Protocol,
 }
 
 impl Gate {
     pub(super) const fn new(timing: &Timing, protocol: Protocol) -> Self {
         Self {
-            wait: timing.gate,
+            timeout: timing.gate,
             open: false,
-            mapped: None,
+            map_seen_at: None,
             protocol,
         }
     }
 
     /// Records that this replica knew the current ShardMap at the moment `as_of`.
-    pub(super) fn mapped(&mut self, as_of: Moment) {
-        self.mapped = self.mapped.max(Some(as_of));
+    pub(super) fn confirm_map(&mut self, as_of: Moment) {
+        self.map_seen_at = self.map_seen_at.max(Some(as_of));
     }
 
     /// Returns when it was last confirmed that this replica knows the current ShardMap. `None`: never.
-    pub(super) const fn last_mapped(&self) -> Option<Moment> {
-        self.mapped
+    pub(super) const fn map_seen_at(&self) -> Option<Moment> {
+        self.map_seen_at
     }
 
     pub(super) const fn is_open(&self) -> bool {
@@ -53,8 +53,8 @@ impl Gate {
     /// Opens or shuts the gate, which lets this pod's workers start writes. It is open while both the last confirmed
     /// renewal of the member Lease (`None`: not a member) and the view of the ShardMap are younger than the timeout.
     pub(super) fn step(&mut self, now: Moment, renewed: Option<Moment>, out: &mut Out) {
-        let until = match (renewed, self.mapped) {
-            (Some(renewed), Some(mapped)) => Some(renewed.min(mapped).after(self.wait)),
+        let until = match (renewed, self.map_seen_at) {
+            (Some(renewed), Some(mapped)) => Some(renewed.min(mapped).after(self.timeout)),
             (None, _) | (_, None) => None,
         };
         let open = until.is_some_and(|until| now < until)
@@ -94,15 +94,15 @@ mod tests {
         let mut gate = Gate::new(&Timing::default(), Protocol::default());
         gate.step(secs(0), Some(secs(0)), &mut out);
         assert_eq!(gates(&mut out), Vec::<bool>::new());
-        gate.mapped(secs(1));
+        gate.confirm_map(secs(1));
         gate.step(secs(1), Some(secs(0)), &mut out);
         assert_eq!(gates(&mut out), [true]);
-        assert_eq!(out.wake(), Some(secs(10)));
+        assert_eq!(out.next_wake(), Some(secs(10)));
         gate.step(secs(10), Some(secs(5)), &mut out);
         assert_eq!(gates(&mut out), Vec::<bool>::new());
         gate.step(secs(11), Some(secs(5)), &mut out);
         assert_eq!(gates(&mut out), [false], "the map's view is 10 s old");
-        gate.mapped(secs(12));
+        gate.confirm_map(secs(12));
         gate.step(secs(12), Some(secs(5)), &mut out);
         assert_eq!(gates(&mut out), [true]);
         gate.step(secs(12), None, &mut out);

@@ -26,17 +26,17 @@ use std::{
 };
 
 use self::{
-    healing::Healing,
+    healing::Recovery,
     moves::Moves,
     plan::Plan,
-    writes::{delete_dead_leases, delete_map, write},
+    writes::{delete_dead_leases, delete_map, write_map},
 };
 use super::{
     assign::rolling,
-    chance::{Backoff, Chance},
+    chance::{Backoff, Rng},
     elector::Elector,
     event::Event,
-    evidence::Evidence,
+    evidence::Detector,
     layout::{Assign, Balance},
     message::Body,
     names::Holder,
@@ -44,7 +44,7 @@ use super::{
     port::{Answer, Moment, Object, Op, ResourceVersion},
     protocol::planted,
     records::{Grant, ShardMapSpec},
-    view::{Fate, ObjectState, View},
+    view::{Liveness, ObjectState, View},
 };
 use base::{Bucket, Epoch};
 
@@ -54,7 +54,7 @@ pub(super) struct Leader {
     /// Term in which this replica leads. `None`: it doesn't lead.
     term: Option<u64>,
     /// True if the ShardMap must be read before the next write, because its stored state is uncertain.
-    pub(super) unsure: bool,
+    pub(super) must_read: bool,
     /// Values of [`View::changes`] and `input_count` when the next version of the ShardMap was last planned. While both
     /// stay the same, the plan would be the same. `None`: a new plan is needed.
     planned: Option<(u64, u64)>,
@@ -62,29 +62,29 @@ pub(super) struct Leader {
     /// deadline that has passed. Changes of member Leases and of the stored ShardMap count in `View::changes`.
     input_count: u64,
     moves: Moves,
-    healing: Option<Healing>,
+    recovery: Option<Recovery>,
     /// Buckets whose owner's writes a gateway's journal or an Ingestor's status refuses, because another replica has
     /// written there with the same or a higher epoch (fencing token). The values are that epoch and that replica.
     fences: BTreeMap<Bucket, (Epoch, Holder)>,
     loads: BTreeMap<Bucket, u32>,
     /// Loads of the buckets when the leader last checked whether they are balanced. Plans for the ShardMap use this
     /// copy, so that each new measurement doesn't move buckets.
-    weighed: BTreeMap<Bucket, u32>,
+    load_snapshot: BTreeMap<Bucket, u32>,
     /// Highest version of the ShardMap that was known anywhere when this leader last requested it. An older answer
     /// means that the newest ShardMap is lost. If a higher version has become known since, the leader first reads
     /// again.
-    asked_at: u64,
+    known_at_read: u64,
     /// True if the API server has refused a recreated ShardMap. The stored one may have a version or term that can't be
     /// exceeded, so the leader deletes it before it writes again.
-    stuck: bool,
+    must_delete: bool,
     unreachable: BTreeSet<Holder>,
     /// Since when a rolling update of the fleet is under way.
-    rolling: Option<Moment>,
-    rebalance: Moment,
+    rollout_since: Option<Moment>,
+    rebalance_at: Moment,
     /// When the pending write of the ShardMap was sent. `None`: no write is pending.
-    sent: Option<Moment>,
+    write_sent_at: Option<Moment>,
     /// How long the last write of the ShardMap took.
-    took: Duration,
+    write_time: Duration,
     backoff: Backoff,
 }
 
@@ -92,9 +92,9 @@ pub(super) struct Leader {
 pub(super) struct LeaderContext<'a> {
     pub(super) view: &'a mut View,
     pub(super) elector: &'a mut Elector,
-    pub(super) evidence: &'a Evidence,
+    pub(super) detector: &'a Detector,
     pub(super) assign: Assign,
-    pub(super) chance: &'a mut Chance,
+    pub(super) rng: &'a mut Rng,
     pub(super) out: &'a mut Out,
 }
 
@@ -102,28 +102,28 @@ impl Leader {
     pub(super) fn new(view: &View) -> Self {
         Self {
             term: None,
-            unsure: false,
+            must_read: false,
             planned: None,
             input_count: 0,
             moves: Moves::default(),
-            healing: None,
+            recovery: None,
             fences: BTreeMap::new(),
             loads: BTreeMap::new(),
-            weighed: BTreeMap::new(),
-            asked_at: 0,
-            stuck: false,
+            load_snapshot: BTreeMap::new(),
+            known_at_read: 0,
+            must_delete: false,
             unreachable: BTreeSet::new(),
-            rolling: None,
-            rebalance: Moment(0),
-            sent: None,
-            took: Duration::ZERO,
+            rollout_since: None,
+            rebalance_at: Moment(0),
+            write_sent_at: None,
+            write_time: Duration::ZERO,
             backoff: Backoff::new(view.timing.retry, view.timing.retry_most),
         }
     }
 
     /// Records that the replica `from` has stopped work on buckets that are to move to others. `version` is that of
     /// the ShardMap that lists the moves.
-    pub(super) fn released(
+    pub(super) fn on_released(
         &mut self,
         now: Moment,
         from: &Holder,
@@ -131,13 +131,13 @@ impl Leader {
         version: u64,
     ) {
         for (bucket, _) in buckets {
-            self.input_count += u64::from(self.moves.acknowledged(now, *bucket, from, version));
+            self.input_count += u64::from(self.moves.record_ack(now, *bucket, from, version));
         }
     }
 
     /// Records that a gateway's journal or an Ingestor's status has accepted writes for a bucket under this epoch.
     /// If the ShardMap has a lower one, the bucket gets a new epoch, so that its owner's writes are accepted again.
-    pub(super) fn fenced(&mut self, bucket: Bucket, epoch: Epoch, holder: &Holder) {
+    pub(super) fn on_fenced(&mut self, bucket: Bucket, epoch: Epoch, holder: &Holder) {
         let known = self
             .fences
             .get(&bucket)
@@ -149,26 +149,26 @@ impl Leader {
     }
 
     /// Records the measured loads of buckets. They take effect at the next check of the balance.
-    pub(super) fn load(&mut self, loads: &[(Bucket, u32)]) {
+    pub(super) fn on_load(&mut self, loads: &[(Bucket, u32)]) {
         self.loads.extend(loads.iter().copied());
     }
 
     /// Records an answer to the leader's query about a lost ShardMap: the highest version that a replica, journal or
     /// status knows of. Only replicas send the `query_id` and perhaps a copy of the `map`.
-    pub(super) fn remembered(
+    pub(super) fn on_recalled(
         &mut self,
-        number: Option<u64>,
+        query_id: Option<u64>,
         highest: u64,
         map: Option<&Arc<ShardMapSpec>>,
     ) {
-        if let Some(healing) = &mut self.healing {
-            healing.remembered(number, highest, map);
+        if let Some(recovery) = &mut self.recovery {
+            recovery.on_recalled(query_id, highest, map);
         }
     }
 
     /// Returns whether this leader is recreating a lost ShardMap.
     pub(super) const fn is_healing(&self) -> bool {
-        self.healing.is_some()
+        self.recovery.is_some()
     }
 
     /// Sends the next request about the ShardMap to the API server, if one is due: to read it, to write a new
@@ -177,7 +177,7 @@ impl Leader {
         let Some(term) = context
             .elector
             .term()
-            .filter(|_| context.view.holder.is_some())
+            .filter(|_| context.view.identity.is_some())
         else {
             if self.term.take().is_some() {
                 self.stand_down();
@@ -186,104 +186,107 @@ impl Leader {
         };
         if self.term != Some(term) {
             // A new leader begins with what is stored, not with what a watch last showed.
-            self.unsure |= self.term.is_none();
+            self.must_read |= self.term.is_none();
             self.term = Some(term);
             self.planned = None;
         }
-        let unreachable = context.evidence.all_unreachable();
-        if unreachable != self.unreachable || self.moves.due(now) || self.rebalance <= now {
+        let unreachable = context.detector.all_unreachable();
+        if unreachable != self.unreachable || self.moves.is_overdue(now) || self.rebalance_at <= now
+        {
             self.unreachable = unreachable;
             self.input_count += 1;
         }
-        if context.out.busy(&Object::Map) || context.elector.bumping() {
+        if context.out.in_flight(&Object::Map) || context.elector.is_bumping() {
             return;
         }
-        if let Some(sent) = self.sent.take() {
-            self.took = now.since(sent);
+        if let Some(sent) = self.write_sent_at.take() {
+            self.write_time = now.since(sent);
         }
-        if let Some(until) = self.backoff.waits(now) {
+        if let Some(until) = self.backoff.retry_at(now) {
             context.out.wake_at(until);
             return;
         }
-        if self.unsure || matches!(context.view.stored_map, ObjectState::Unread) {
-            self.unsure = false;
-            self.asked_at = context.view.highest_anywhere();
-            context.out.ask(now, Object::Map, Purpose::Read, Op::Read);
+        if self.must_read || matches!(context.view.stored_map, ObjectState::Unread) {
+            self.must_read = false;
+            self.known_at_read = context.view.max_known_version();
+            context
+                .out
+                .request(now, Object::Map, Purpose::Read, Op::Read);
             return;
         }
         delete_dead_leases(now, context.view, context.out);
-        if let Some(map) = sound(context.view) {
+        if let Some(map) = current_map(context.view) {
             // Owners may have reported that they stopped a moving bucket before the write of this map was confirmed.
             let timing = &context.view.timing;
             self.moves.track(now, map, timing);
-            self.input_count += self.moves.read(now, map, context.view.peers());
+            self.input_count += self.moves.read_acks(now, map, context.view.peers());
             // Waits briefly for more owners to stop, so that one write completes several moves.
-            let wait = self.took.clamp(timing.gather, timing.gather_most);
-            let gathers = self.moves.batch_deadline(now, wait);
-            if let Some(until) = gathers.filter(|_| !lists_dead_as_alive(map, context.view)) {
+            let wait = self.write_time.clamp(timing.gather, timing.gather_most);
+            let batch_end = self.moves.batch_deadline(now, wait);
+            if let Some(until) = batch_end.filter(|_| !lists_dead_as_alive(map, context.view)) {
                 context.out.wake_at(until);
                 return;
             }
         }
-        self.lead(now, term, &mut context);
-        if let Some(due) = self.moves.next(now) {
+        self.update_map(now, term, &mut context);
+        if let Some(due) = self.moves.next_deadline(now) {
             context.out.wake_at(due);
         }
-        if now < self.rebalance {
-            context.out.wake_at(self.rebalance);
+        if now < self.rebalance_at {
+            context.out.wake_at(self.rebalance_at);
         }
     }
 
     fn stand_down(&mut self) {
         self.moves = Moves::default();
-        self.healing = None;
+        self.recovery = None;
         self.fences.clear();
         self.planned = None;
-        self.sent = None;
-        self.unsure = false;
+        self.write_sent_at = None;
+        self.must_read = false;
     }
 
     /// Plans and writes the next version of the ShardMap if any input has changed, or recreates a lost ShardMap.
-    fn lead(&mut self, now: Moment, term: u64, context: &mut LeaderContext<'_>) {
-        let at = match &context.view.stored_map {
+    fn update_map(&mut self, now: Moment, term: u64, context: &mut LeaderContext<'_>) {
+        let stored = match &context.view.stored_map {
             ObjectState::Unread => return,
             ObjectState::Absent => None,
-            ObjectState::There {
+            ObjectState::Present {
                 resource_version,
                 uid,
                 ..
             } => Some((Arc::clone(resource_version), Arc::clone(uid))),
         };
-        let Some(map) = sound(context.view).cloned() else {
-            if self.asked_at < context.view.highest_anywhere() {
+        let Some(map) = current_map(context.view).cloned() else {
+            if self.known_at_read < context.view.max_known_version() {
                 // A newer version has become known since the read, so the map may not be lost: read it again.
-                self.unsure = true;
+                self.must_read = true;
                 context.out.wake_at(now);
             } else {
-                self.heal(now, term, at, context);
+                self.recreate_map(now, term, stored, context);
             }
             return;
         };
-        self.healing = None;
-        let me = context.view.holder.clone();
+        self.recovery = None;
+        let me = context.view.identity.clone();
         // If another leader has written under this term or a later one, this leader needs a higher term first.
-        let others = map.term > term || (map.term == term && Some(&map.leader) != me.as_ref());
-        if others && !planted!(context.view.protocol, TermFromLeaseAlone) {
-            context.elector.bump();
+        let is_foreign = map.term > term || (map.term == term && Some(&map.leader) != me.as_ref());
+        if is_foreign && !planted!(context.view.protocol, TermFromLeaseAlone) {
+            context.elector.bump_term();
             return;
         }
-        let planned = (context.view.changes, self.input_count);
-        if self.planned == Some(planned) {
+        let inputs = (context.view.changes, self.input_count);
+        if self.planned == Some(inputs) {
             return;
         }
-        self.planned = Some(planned);
-        if self.rebalance <= now {
-            self.rebalance = now.after(context.view.timing.rebalance);
-            self.weighed.clone_from(&self.loads);
+        self.planned = Some(inputs);
+        if self.rebalance_at <= now {
+            self.rebalance_at = now.after(context.view.timing.rebalance);
+            self.load_snapshot.clone_from(&self.loads);
         }
         if let Some(next) = self.plan(now, term, &map, context) {
-            self.sent = Some(now);
-            write(now, next, at.map(|(at, _)| at), context.out);
+            self.write_sent_at = Some(now);
+            write_map(now, next, stored.map(|(version, _)| version), context.out);
         }
     }
 
@@ -301,14 +304,14 @@ impl Leader {
             now,
             term,
             view,
-            evidence: context.evidence,
+            detector: context.detector,
             assign: context.assign,
             moves: &self.moves,
             fences: &self.fences,
-            loads: &self.weighed,
+            loads: &self.load_snapshot,
             balance,
         };
-        let (next, events) = plan.next(map);
+        let (next, events) = plan.next_map(map);
         for event in events {
             context.out.emit(event);
         }
@@ -318,11 +321,14 @@ impl Leader {
     /// Returns whether overloaded pods may give buckets (shards) away. A rolling update holds that back, since a bucket
     /// that moves to an old pod must move again. The hold ends after ten minutes, in case the update is stuck.
     fn balance(&mut self, now: Moment, map: &ShardMapSpec, view: &View) -> Balance {
-        if !rolling(&view.wanted(map)) {
-            self.rolling = None;
+        if !rolling(&view.assign_input(map)) {
+            self.rollout_since = None;
             return Balance::Free;
         }
-        let until = self.rolling.get_or_insert(now).after(view.timing.rolling);
+        let until = self
+            .rollout_since
+            .get_or_insert(now)
+            .after(view.timing.rolling);
         if now < until {
             Balance::Held
         } else {
@@ -332,52 +338,52 @@ impl Leader {
 
     /// Recreates the ShardMap if it is missing, unreadable, or older than one that was seen. The leader first asks what
     /// others remember, then writes a higher version. `stored` is the old object's resourceVersion and UID, if any.
-    fn heal(
+    fn recreate_map(
         &mut self,
         now: Moment,
         term: u64,
-        at: Option<(ResourceVersion, Arc<str>)>,
+        stored: Option<(ResourceVersion, Arc<str>)>,
         context: &mut LeaderContext<'_>,
     ) {
-        if std::mem::take(&mut self.stuck) {
+        if std::mem::take(&mut self.must_delete) {
             // The API server refused the replacement, perhaps because the stored version or term can't be exceeded. The
             // CRD checks that only on updates, so the object is deleted and then created anew.
-            delete_map(now, at, context.out);
+            delete_map(now, stored, context.out);
             return;
         }
         let view = &*context.view;
-        if self.healing.is_none() {
-            self.healing = Some(Healing::begin(now, view, context.chance, context.out));
+        if self.recovery.is_none() {
+            self.recovery = Some(Recovery::begin(now, view, context.rng, context.out));
             // The lost map may have the present term (number of the leadership), and the new one needs a higher one.
-            if view.map_term() > 0 {
-                context.elector.bump();
+            if view.max_map_term() > 0 {
+                context.elector.bump_term();
             }
         }
-        let Some(healing) = &self.healing else {
+        let Some(recovery) = &self.recovery else {
             return;
         };
-        if let Some(due) = healing.waits(now) {
+        if let Some(due) = recovery.waiting_until(now) {
             context.out.wake_at(due);
             return;
         }
-        context.view.remembered = context.view.remembered.max(healing.term());
-        if context.view.map_term() >= term {
-            context.elector.bump();
+        context.view.recalled_term = context.view.recalled_term.max(recovery.term());
+        if context.view.max_map_term() >= term {
+            context.elector.bump_term();
             return;
         }
-        let Some(map) = healing.map(context.view, context.chance) else {
+        let Some(draft) = recovery.draft_map(context.view, context.rng) else {
             return;
         };
-        let planned = self.plan(now, term, &Arc::new(map), context);
+        let planned = self.plan(now, term, &Arc::new(draft), context);
         if let Some(next) = planned {
             self.planned = None;
-            write(now, next, at.map(|(at, _)| at), context.out);
+            write_map(now, next, stored.map(|(version, _)| version), context.out);
         }
     }
 
     /// Handles the API server's answer to this leader's request to read, write or delete the ShardMap. The caller
     /// has already updated what this replica knows of the stored ShardMap (in `View`).
-    pub(super) fn answered(
+    pub(super) fn on_answer(
         &mut self,
         now: Moment,
         purpose: &Purpose,
@@ -385,49 +391,49 @@ impl Leader {
         mut context: LeaderContext<'_>,
     ) {
         match (answer, purpose) {
-            (Answer::Done(_), Purpose::Map(next)) => self.wrote(next, &mut context),
+            (Answer::Done(_), Purpose::WriteMap(next)) => self.on_written(next, &mut context),
             (Answer::Done(_) | Answer::Absent, _) => self.backoff.reset(),
             (Answer::Conflict | Answer::Exists, _) => {
-                self.unsure = true;
+                self.must_read = true;
                 // The plan wasn't written, so it is made again even if the stored map is unchanged.
                 self.planned = None;
             }
             (Answer::Refused(why), _) => {
                 context.out.emit(Event::WriteRefused(Arc::clone(why)));
                 // The term may have been too low, so the next attempt raises it, and reads the map first.
-                self.stuck = self.healing.is_some();
-                self.unsure = true;
+                self.must_delete = self.recovery.is_some();
+                self.must_read = true;
                 self.planned = None;
-                self.backoff.failed(now, context.chance);
-                context.elector.bump();
+                self.backoff.on_failure(now, context.rng);
+                context.elector.bump_term();
             }
-            (Answer::Unknown, Purpose::Map(next)) => {
+            (Answer::Unknown, Purpose::WriteMap(next)) => {
                 if planted!(context.view.protocol, UnknownIsDone) {
                     context.view.follow(now, Arc::clone(next));
-                    self.wrote(next, &mut context);
+                    self.on_written(next, &mut context);
                 }
-                self.unknown(now, context.chance);
+                self.on_unknown(now, context.rng);
             }
-            (Answer::Unknown, _) => self.unknown(now, context.chance),
+            (Answer::Unknown, _) => self.on_unknown(now, context.rng),
         }
     }
 
     /// Handles a request with an unknown outcome: after a backoff, the ShardMap is read and planned again.
-    fn unknown(&mut self, now: Moment, chance: &mut Chance) {
-        self.unsure = true;
+    fn on_unknown(&mut self, now: Moment, rng: &mut Rng) {
+        self.must_read = true;
         self.planned = None;
-        self.backoff.failed(now, chance);
+        self.backoff.on_failure(now, rng);
     }
 
     /// Handles a confirmed write of the ShardMap: forgets the reports of refused writes that its new epochs (fencing
     /// tokens) resolve, emits an event, and tells the other replicas the new version.
-    fn wrote(&mut self, map: &Arc<ShardMapSpec>, context: &mut LeaderContext<'_>) {
+    fn on_written(&mut self, map: &Arc<ShardMapSpec>, context: &mut LeaderContext<'_>) {
         self.backoff.reset();
-        self.healing = None;
+        self.recovery = None;
         self.fences.retain(|bucket, (epoch, holder)| {
             map.grants
                 .get(bucket)
-                .is_none_or(|grant| above(*epoch, holder, grant))
+                .is_none_or(|grant| fences_out(*epoch, holder, grant))
         });
         let issued = map
             .grants
@@ -448,7 +454,7 @@ impl Leader {
 
 /// Returns whether a store refuses the writes of the owner in `grant`, after it has accepted a write of `holder` with
 /// `epoch` (the fencing token).
-pub(super) fn above(epoch: Epoch, holder: &Holder, grant: &Grant) -> bool {
+pub(super) fn fences_out(epoch: Epoch, holder: &Holder, grant: &Grant) -> bool {
     epoch > grant.epoch || (epoch == grant.epoch && *holder != grant.owner)
 }
 
@@ -456,13 +462,13 @@ pub(super) fn above(epoch: Epoch, holder: &Holder, grant: &Grant) -> bool {
 ///
 /// A stored map that differs from the followed one has reused a version: it was deleted and created anew. No replica
 /// would follow it.
-fn sound(view: &View) -> Option<&Arc<ShardMapSpec>> {
-    let ObjectState::There { record, .. } = &view.stored_map else {
+fn current_map(view: &View) -> Option<&Arc<ShardMapSpec>> {
+    let ObjectState::Present { record, .. } = &view.stored_map else {
         return None;
     };
     record
         .as_ref()
-        .filter(|map| map.version >= view.highest_anywhere() && view.map.as_ref() == Some(map))
+        .filter(|map| map.version >= view.max_known_version() && view.map.as_ref() == Some(map))
 }
 
 /// Returns whether the ShardMap still lists a dead replica as alive. The leader then reassigns its buckets at once,
@@ -473,7 +479,7 @@ fn lists_dead_as_alive(map: &ShardMapSpec, view: &View) -> bool {
             pod: pod.clone(),
             incarnation: member.incarnation,
         };
-        member.state.lives() && view.fate(&holder) == Fate::Dead
+        member.state.lives() && view.liveness(&holder) == Liveness::Dead
     })
 }
 

@@ -63,16 +63,16 @@ impl FromStr for Holder {
     type Err = NotAHolder;
 
     fn from_str(text: &str) -> Result<Self, NotAHolder> {
-        let wrong = || NotAHolder(text.chars().take(300).collect());
-        let (pod, number) = text.split_once('#').ok_or_else(wrong)?;
-        let plain = !number.starts_with(['0', '+']) && !pod.is_empty() && pod.len() <= 253;
+        let invalid = || NotAHolder(text.chars().take(300).collect());
+        let (pod, number) = text.split_once('#').ok_or_else(invalid)?;
+        let is_well_formed = !number.starts_with(['0', '+']) && !pod.is_empty() && pod.len() <= 253;
         let incarnation: u64 = number
             .parse()
             .ok()
             .filter(|n| *n <= MOST)
-            .ok_or_else(wrong)?;
-        if !plain {
-            return Err(wrong());
+            .ok_or_else(invalid)?;
+        if !is_well_formed {
+            return Err(invalid());
         }
         Ok(Self {
             pod: PodName(Arc::from(pod)),
@@ -93,7 +93,7 @@ impl From<&Holder> for base::Holder {
 pub fn newer(one: &str, other: &str) -> Ordering {
     let (mut one, mut other) = (one.as_bytes(), other.as_bytes());
     loop {
-        let ((a, rest), (b, others_rest)) = (part(one), part(other));
+        let ((a, rest), (b, others_rest)) = (split_part(one), split_part(other));
         let by_value = match (a.first(), b.first()) {
             (Some(x), Some(y)) if x.is_ascii_digit() && y.is_ascii_digit() => {
                 a.len().cmp(&b.len()).then_with(|| a.cmp(b))
@@ -110,7 +110,7 @@ pub fn newer(one: &str, other: &str) -> Ordering {
 
 /// Splits the first part off the name of a build, such as `0.10.0`, so that two builds can be compared part by
 /// part. A part is a run of digits, without leading zeros, or one other byte. Returns the part and the rest.
-fn part(text: &[u8]) -> (&[u8], &[u8]) {
+fn split_part(text: &[u8]) -> (&[u8], &[u8]) {
     let digits = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
     let (run, rest) = text.split_at_checked(digits.max(1)).unwrap_or((text, &[]));
     let zeros = run.iter().take_while(|byte| **byte == b'0').count();

@@ -20,29 +20,29 @@ pub(super) enum Purpose {
     /// The request reads an object to know its present state.
     Read,
     /// The request joins the fleet: it writes a new identity `pod#incarnation` into this pod's member Lease.
-    Claim,
+    Join,
     /// The request renews this replica's member Lease.
     Renew,
     /// The request writes into this replica's member Lease that the replica leaves the fleet.
-    Goodbye,
+    Leave,
     /// The request takes the leader Lease, to make this replica the leader.
-    Take,
+    Acquire,
     /// The request writes the leader Lease, to keep this replica the leader, perhaps with a higher term.
-    Keep,
+    RenewLead,
     /// The request releases the leader Lease, so that another replica can become the leader.
     Release,
     /// The request writes this new version of the ShardMap.
-    Map(Arc<ShardMapSpec>),
+    WriteMap(Arc<ShardMapSpec>),
     /// The request deletes a stored ShardMap whose version or term is so high that no new one could replace it.
-    Unmap,
+    DeleteMap,
     /// The request reads the member Lease of another replica, which may be dead.
-    Check(Holder),
+    ReadPeer(Holder),
     /// The request asks another replica, which may be dead, whether it lives.
     Challenge(Holder),
     /// The request writes into another replica's member Lease that it is dead, for this reason.
     Mark(Holder, Evidence),
     /// The request deletes the member Lease of a replica that has been dead for long.
-    Bury,
+    DeleteLease,
 }
 
 /// A request to the API server that has no answer yet.
@@ -60,23 +60,23 @@ pub(super) struct Pending {
 #[derive(Clone, Debug)]
 pub(super) struct Out {
     fleet: Arc<str>,
-    speaks: u32,
-    version: u64,
+    protocol: u32,
+    seen_version: u64,
     actions: VecDeque<Action>,
-    wake: Option<Moment>,
-    requests: u64,
+    next_wake: Option<Moment>,
+    last_id: u64,
     pending: BTreeMap<RequestId, Pending>,
 }
 
 impl Out {
-    pub(super) fn new(fleet: Arc<str>, speaks: u32) -> Self {
+    pub(super) fn new(fleet: Arc<str>, protocol: u32) -> Self {
         Self {
             fleet,
-            speaks,
-            version: 0,
+            protocol,
+            seen_version: 0,
             actions: VecDeque::new(),
-            wake: None,
-            requests: 0,
+            next_wake: None,
+            last_id: 0,
             pending: BTreeMap::new(),
         }
     }
@@ -84,21 +84,21 @@ impl Out {
     /// Sets the highest version of the ShardMap that this replica has seen. Each message to another replica
     /// mentions it, so that the other one learns of newer versions.
     pub(super) const fn set_seen_version(&mut self, version: u64) {
-        self.version = version;
+        self.seen_version = version;
     }
 
     /// Clears the wake-up time. The caller then runs all parts of the replica, and each sets its timer anew.
     pub(super) const fn clear_wake(&mut self) {
-        self.wake = None;
+        self.next_wake = None;
     }
 
     /// Requests a wake-up at `moment`. The earliest requested time wins.
     pub(super) fn wake_at(&mut self, moment: Moment) {
-        self.wake = Some(self.wake.map_or(moment, |wake| wake.min(moment)));
+        self.next_wake = Some(self.next_wake.map_or(moment, |wake| wake.min(moment)));
     }
 
-    pub(super) const fn wake(&self) -> Option<Moment> {
-        self.wake
+    pub(super) const fn next_wake(&self) -> Option<Moment> {
+        self.next_wake
     }
 
     pub(super) fn push(&mut self, action: Action) {
@@ -112,8 +112,8 @@ impl Out {
     pub(super) fn send(&mut self, to: &Holder, body: Body) {
         let message = Message {
             fleet: Arc::clone(&self.fleet),
-            protocol: self.speaks,
-            version: self.version,
+            protocol: self.protocol,
+            version: self.seen_version,
             body,
         };
         self.push(Action::Send {
@@ -123,14 +123,16 @@ impl Out {
     }
 
     /// Returns whether a request to the API server about this object still waits for its answer.
-    pub(super) fn busy(&self, object: &Object) -> bool {
-        self.pending.values().any(|asked| asked.object == *object)
+    pub(super) fn in_flight(&self, object: &Object) -> bool {
+        self.pending
+            .values()
+            .any(|pending| pending.object == *object)
     }
 
     /// Queues a request to the API server. The caller has checked that none about this object is in flight.
-    pub(super) fn ask(&mut self, now: Moment, object: Object, purpose: Purpose, op: Op) {
-        self.requests += 1;
-        let id = RequestId(self.requests);
+    pub(super) fn request(&mut self, now: Moment, object: Object, purpose: Purpose, op: Op) {
+        self.last_id += 1;
+        let id = RequestId(self.last_id);
         let pending = Pending {
             object: object.clone(),
             purpose,
@@ -140,7 +142,7 @@ impl Out {
         self.push(Action::Request { id, object, op });
     }
 
-    pub(super) fn answered(&mut self, id: RequestId) -> Option<Pending> {
+    pub(super) fn take_pending(&mut self, id: RequestId) -> Option<Pending> {
         self.pending.remove(&id)
     }
 

@@ -15,10 +15,10 @@ pub fn outlook(map: &ShardMapSpec, leases: &[MemberRecord]) -> ShardMapSpec {
     let mut next = map.clone();
     for (pod, member) in &mut next.members {
         let lease = leases.iter().find(|lease| lease.holder.pod == *pod);
-        member.state = lease.map_or(member.state, |lease| state(member, lease));
+        member.state = lease.map_or(member.state, |lease| next_state(member, lease));
     }
     let leader = leases.iter().find(|lease| lease.holder == map.leader);
-    for lease in leases.iter().filter(|lease| joins(leader, lease)) {
+    for lease in leases.iter().filter(|lease| may_join(leader, lease)) {
         let known = map.members.get(&lease.holder.pod);
         if known.is_none_or(|member| member.incarnation < lease.holder.incarnation) {
             let member = Member::joined(lease);
@@ -29,7 +29,7 @@ pub fn outlook(map: &ShardMapSpec, leases: &[MemberRecord]) -> ShardMapSpec {
 }
 
 /// Predicts a member's next state in the ShardMap from its Lease. A Lease of an earlier incarnation changes nothing.
-fn state(member: &Member, lease: &MemberRecord) -> MemberState {
+fn next_state(member: &Member, lease: &MemberRecord) -> MemberState {
     let dead = match lease.holder.incarnation.cmp(&member.incarnation) {
         std::cmp::Ordering::Less => return member.state,
         std::cmp::Ordering::Equal => lease.life != Life::Live,
@@ -46,11 +46,11 @@ fn state(member: &Member, lease: &MemberRecord) -> MemberState {
 
 /// Returns whether the leader lets a replica join: it is Ready, in the leader's region, and its protocol version
 /// differs by at most one.
-fn joins(leader: Option<&MemberRecord>, lease: &MemberRecord) -> bool {
-    let near = leader.is_none_or(|leader| {
+fn may_join(leader: Option<&MemberRecord>, lease: &MemberRecord) -> bool {
+    let is_compatible = leader.is_none_or(|leader| {
         leader.region == lease.region && leader.protocol.abs_diff(lease.protocol) <= 1
     });
-    lease.life == Life::Live && lease.ready && !lease.draining && near
+    lease.life == Life::Live && lease.ready && !lease.draining && is_compatible
 }
 
 /// Returns the build that each replica runs, as its member Lease names it.

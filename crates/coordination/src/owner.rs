@@ -58,15 +58,15 @@ pub(super) struct Owner {
     work: BTreeMap<Bucket, Work>,
     /// ShardMap that this pod has carried out last, by starting and stopping work on buckets, and the pod's
     /// identity `pod#incarnation` at that time. `None`: the pod must compare all its work with the ShardMap again.
-    done: Option<(Arc<ShardMapSpec>, Holder)>,
+    applied: Option<(Arc<ShardMapSpec>, Holder)>,
     standby: Vec<Bucket>,
     /// When this pod reports again that it has stopped work on buckets that are to move.
-    repeat: Option<Moment>,
+    resend_at: Option<Moment>,
     /// Since when this pod has buckets on which it has stopped work so that other pods can take them, and none of
     /// them was taken. `None`: no bucket waits for another pod.
-    untaken: Option<Moment>,
+    stopped_since: Option<Moment>,
     /// True if this pod must stop work on all buckets, even on those that no other pod can take.
-    finishing: bool,
+    stopping_all: bool,
     protocol: Protocol,
 }
 
@@ -75,17 +75,17 @@ impl Owner {
         Self {
             protocol,
             work: BTreeMap::new(),
-            done: None,
+            applied: None,
             standby: Vec::new(),
-            repeat: None,
-            untaken: None,
-            finishing: false,
+            resend_at: None,
+            stopped_since: None,
+            stopping_all: false,
         }
     }
 
     /// Returns the buckets (shards) that this pod still holds, each with its epoch (fencing token) and the progress of
     /// the work. A stopped bucket is listed until another pod has taken it.
-    pub(super) fn all(&self) -> impl Iterator<Item = (Bucket, Epoch, Progress)> {
+    pub(super) fn buckets(&self) -> impl Iterator<Item = (Bucket, Epoch, Progress)> {
         self.work.iter().map(|(bucket, work)| {
             let progress = match work.stage {
                 Stage::Working => Progress::Working,
@@ -97,18 +97,18 @@ impl Owner {
     }
 
     /// Returns how many buckets this pod still holds.
-    pub(super) fn held(&self) -> usize {
+    pub(super) fn held_count(&self) -> usize {
         self.work.len()
     }
 
     /// Returns whether this pod's workers have stopped work on all of its buckets.
-    pub(super) fn idle(&self) -> bool {
+    pub(super) fn is_idle(&self) -> bool {
         self.work.values().all(|work| work.stage == Stage::Stopped)
     }
 
     /// Stops this pod's work on all buckets. Only [`Owner::resume`] lets it start again.
-    pub(super) fn finish(&mut self, out: &mut Out) {
-        self.finishing = true;
+    pub(super) fn stop_all(&mut self, out: &mut Out) {
+        self.stopping_all = true;
         for (bucket, work) in &mut self.work {
             if work.stage == Stage::Working {
                 work.stage = Stage::Stopping;
@@ -122,8 +122,8 @@ impl Owner {
 
     /// Resumes work on the buckets that the ShardMap gives to this pod, because its drain was cancelled.
     pub(super) fn resume(&mut self) {
-        self.finishing = false;
-        self.done = None;
+        self.stopping_all = false;
+        self.applied = None;
     }
 
     pub(super) fn drop_all(&mut self, out: &mut Out) {
@@ -133,13 +133,13 @@ impl Owner {
         if !std::mem::take(&mut self.standby).is_empty() {
             out.push(Action::Standby(Vec::new()));
         }
-        self.done = None;
-        self.repeat = None;
+        self.applied = None;
+        self.resend_at = None;
     }
 
     /// Records that this pod's workers have stopped work on a bucket. The report counts only if they were told to
     /// stop, and if it has the epoch under which they worked.
-    pub(super) fn released(
+    pub(super) fn on_released(
         &mut self,
         now: Moment,
         (bucket, epoch): (Bucket, Epoch),
@@ -154,14 +154,14 @@ impl Owner {
             return;
         };
         work.stage = Stage::Stopped;
-        if let Some((map, me)) = self.done.clone() {
+        if let Some((map, me)) = self.applied.clone() {
             // Only a bug that tests plant skips this call, so as to resume at the next version that lists the move.
-            let listed = map.moves.contains_key(&bucket);
-            if !(listed && planted!(self.protocol, ResumesWhileMoving)) {
+            let is_moving = map.moves.contains_key(&bucket);
+            if !(is_moving && planted!(self.protocol, ResumesWhileMoving)) {
                 self.reconcile_bucket(&map, &me, bucket, out);
             }
             self.acknowledge(&[bucket], view, out);
-            self.repeat
+            self.resend_at
                 .get_or_insert_with(|| now.after(view.timing.repeat));
         }
     }
@@ -187,28 +187,28 @@ impl Owner {
     /// Starts and stops work on buckets if the ShardMap has changed. Also tells the leader and the next owners at
     /// intervals on which buckets this pod has stopped work, because a single message may be lost.
     pub(super) fn step(&mut self, now: Moment, view: &View, assign: Assign, out: &mut Out) {
-        let (Some(map), Some(me)) = (&view.map, &view.holder) else {
+        let (Some(map), Some(me)) = (&view.map, &view.identity) else {
             return;
         };
-        let same = self
-            .done
+        let is_applied = self
+            .applied
             .as_ref()
-            .is_some_and(|(done, holder)| Arc::ptr_eq(done, map) && holder == me);
-        if !same {
-            self.done = Some((Arc::clone(map), me.clone()));
-            self.carry_out(map, me, view, out);
-            self.stand_by(view, map, me, assign, out);
-            self.repeat = None;
+            .is_some_and(|(last, holder)| Arc::ptr_eq(last, map) && holder == me);
+        if !is_applied {
+            self.applied = Some((Arc::clone(map), me.clone()));
+            self.reconcile(map, me, view, out);
+            self.update_standby(view, map, me, assign, out);
+            self.resend_at = None;
         }
-        self.repeat(now, view, out);
+        self.resend_acks(now, view, out);
     }
 
     /// Reconciles each bucket (shard) that this pod holds or newly gets. Entries edited by hand start no new work.
-    fn carry_out(&mut self, map: &ShardMapSpec, me: &Holder, view: &View, out: &mut Out) {
+    fn reconcile(&mut self, map: &ShardMapSpec, me: &Holder, view: &View, out: &mut Out) {
         let mine = map
             .grants
             .iter()
-            .filter(|(bucket, grant)| grant.owner == *me && !view.odd.contains_key(bucket))
+            .filter(|(bucket, grant)| grant.owner == *me && !view.edited.contains_key(bucket))
             .map(|(bucket, _)| *bucket);
         let buckets: BTreeSet<Bucket> = mine.chain(self.work.keys().copied()).collect();
         for bucket in buckets {
@@ -220,14 +220,15 @@ impl Owner {
     fn reconcile_bucket(&mut self, map: &ShardMapSpec, me: &Holder, bucket: Bucket, out: &mut Out) {
         let Some(grant) = map.grants.get(&bucket).filter(|grant| grant.owner == *me) else {
             if self.work.remove(&bucket).is_some() {
-                self.untaken = None;
+                self.stopped_since = None;
                 out.push(Action::Drop { bucket });
             }
             return;
         };
-        let moving = self.finishing || map.moves.get(&bucket).is_some_and(|of| of.from == *me);
+        let must_stop =
+            self.stopping_all || map.moves.get(&bucket).is_some_and(|mv| mv.from == *me);
         let epoch = grant.epoch;
-        let next = match (self.work.get(&bucket), moving) {
+        let next = match (self.work.get(&bucket), must_stop) {
             // A bucket that was never started has nothing in flight.
             (None, true) => Work {
                 epoch,
@@ -246,7 +247,7 @@ impl Owner {
             // Once the workers have stopped, this is decided again.
             (Some(work), _) if work.stage == Stage::Stopping => *work,
             (Some(work), true)
-                if self.finishing || !planted!(self.protocol, ResumesWhileMoving) =>
+                if self.stopping_all || !planted!(self.protocol, ResumesWhileMoving) =>
             {
                 *work
             }
@@ -265,7 +266,7 @@ impl Owner {
 
     /// Tells the next owners and the leader that this pod has stopped work on `buckets`.
     fn acknowledge(&self, buckets: &[Bucket], view: &View, out: &mut Out) {
-        let (Some(map), Some(me)) = (&view.map, &view.holder) else {
+        let (Some(map), Some(me)) = (&view.map, &view.identity) else {
             return;
         };
         let mut by_recipient: BTreeMap<&Holder, Vec<(Bucket, Epoch)>> = BTreeMap::new();
@@ -274,12 +275,12 @@ impl Owner {
                 .work
                 .get(bucket)
                 .filter(|work| work.stage == Stage::Stopped);
-            let listed = map.moves.get(bucket).filter(|of| of.from == *me);
-            let Some((work, of)) = stopped.zip(listed) else {
+            let listed = map.moves.get(bucket).filter(|mv| mv.from == *me);
+            let Some((work, mv)) = stopped.zip(listed) else {
                 continue;
             };
-            let leader = view.leading().filter(|leader| **leader != of.to);
-            for to in [Some(&of.to), leader].into_iter().flatten() {
+            let leader = view.leader_id().filter(|leader| **leader != mv.to);
+            for to in [Some(&mv.to), leader].into_iter().flatten() {
                 by_recipient
                     .entry(to)
                     .or_default()
@@ -303,46 +304,46 @@ impl Owner {
 
     /// Returns the ShardMap's version if this pod has stopped all buckets (shards) that it must give away, but its
     /// messages don't seem to reach the leader. The version then goes into the member Lease instead. Otherwise 0.
-    pub(super) fn unacknowledged_version(&self, now: Moment, view: &View) -> u64 {
-        let (Some((map, me)), Some(untaken)) = (&self.done, self.untaken) else {
+    pub(super) fn ack_version(&self, now: Moment, view: &View) -> u64 {
+        let (Some((map, me)), Some(since)) = (&self.applied, self.stopped_since) else {
             return 0;
         };
         let reached = view
-            .leading()
+            .leader_id()
             .is_some_and(|leader| leader == me || view.reaches(leader));
-        if reached && now < untaken.after(view.timing.repeat) {
+        if reached && now < since.after(view.timing.repeat) {
             return 0;
         }
         let stopped = |bucket| {
             let work = self.work.get(bucket);
             work.is_some_and(|work| work.stage == Stage::Stopped)
         };
-        let mut mine = map.moves.iter().filter(|(_, of)| of.from == *me).peekable();
-        let all = mine.peek().is_some() && mine.all(|(bucket, _)| stopped(bucket));
-        if all { map.version } else { 0 }
+        let mut mine = map.moves.iter().filter(|(_, mv)| mv.from == *me).peekable();
+        let all_stopped = mine.peek().is_some() && mine.all(|(bucket, _)| stopped(bucket));
+        if all_stopped { map.version } else { 0 }
     }
 
     /// Repeats at intervals the report that this pod has stopped work on buckets (shards), since messages may be lost.
-    fn repeat(&mut self, now: Moment, view: &View, out: &mut Out) {
+    fn resend_acks(&mut self, now: Moment, view: &View, out: &mut Out) {
         let stopped = self.work.values().any(|work| work.stage == Stage::Stopped);
         if !stopped {
-            self.repeat = None;
-            self.untaken = None;
+            self.resend_at = None;
+            self.stopped_since = None;
             return;
         }
-        self.untaken.get_or_insert(now);
-        if self.repeat.is_none_or(|at| at <= now) {
+        self.stopped_since.get_or_insert(now);
+        if self.resend_at.is_none_or(|at| at <= now) {
             let buckets: Vec<Bucket> = self.stopped().map(|(bucket, _)| bucket).collect();
             self.acknowledge(&buckets, view, out);
-            self.repeat = Some(now.after(view.timing.repeat));
+            self.resend_at = Some(now.after(view.timing.repeat));
         }
-        if let Some(at) = self.repeat {
+        if let Some(at) = self.resend_at {
             out.wake_at(at);
         }
     }
 
     /// Tells this pod's workers which buckets the pod takes when their owners die, if that has changed.
-    fn stand_by(
+    fn update_standby(
         &mut self,
         view: &View,
         map: &ShardMapSpec,
@@ -350,7 +351,7 @@ impl Owner {
         assign: Assign,
         out: &mut Out,
     ) {
-        let layout = assign(&view.wanted(map));
+        let layout = assign(&view.assign_input(map));
         let standby: Vec<Bucket> = layout
             .iter()
             .filter(|(bucket, place)| {

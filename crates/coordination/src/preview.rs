@@ -103,15 +103,16 @@ pub fn diff(
     for bucket in all {
         let (from, to) = (before.get(&bucket), after.get(&bucket));
         let cost = load(bucket);
-        let mut give = |holder: Option<&Holder>, side: fn(&mut (Share, Share)) -> &mut Share| {
-            if let Some(holder) = holder {
-                let share = side(diff.shares.entry(holder.clone()).or_default());
-                share.buckets += 1;
-                share.load += cost;
-            }
-        };
-        give(from, |(before, _)| before);
-        give(to, |(_, after)| after);
+        let mut add_share =
+            |holder: Option<&Holder>, side: fn(&mut (Share, Share)) -> &mut Share| {
+                if let Some(holder) = holder {
+                    let share = side(diff.shares.entry(holder.clone()).or_default());
+                    share.buckets += 1;
+                    share.load += cost;
+                }
+            };
+        add_share(from, |(before, _)| before);
+        add_share(to, |(_, after)| after);
         if from != to {
             let shift = shifts.entry((from, to)).or_insert_with(|| Shift {
                 from: from.cloned(),
@@ -135,17 +136,19 @@ pub fn preview(wanted: &Wanted, change: &FleetChange) -> Result<Diff, NoSuch> {
     let mut changed = wanted.clone();
     match change {
         FleetChange::Without(pod) => {
-            take(&mut changed, |holder, _| holder.pod == *pod).ok_or_else(|| NoSuch::Pod {
-                name: pod.to_string(),
-                known: wanted
-                    .candidates
-                    .keys()
-                    .map(|h| h.pod.to_string())
-                    .collect(),
+            remove_pods(&mut changed, |holder, _| holder.pod == *pod).ok_or_else(|| {
+                NoSuch::Pod {
+                    name: pod.to_string(),
+                    known: wanted
+                        .candidates
+                        .keys()
+                        .map(|h| h.pod.to_string())
+                        .collect(),
+                }
             })?;
         }
         FleetChange::ZoneDown(zone) => {
-            take(&mut changed, |_, candidate| candidate.zone == *zone).ok_or_else(|| {
+            remove_pods(&mut changed, |_, candidate| candidate.zone == *zone).ok_or_else(|| {
                 let zones: BTreeSet<&str> = wanted.candidates.values().map(|c| &*c.zone).collect();
                 NoSuch::Zone {
                     name: zone.to_string(),
@@ -153,7 +156,7 @@ pub fn preview(wanted: &Wanted, change: &FleetChange) -> Result<Diff, NoSuch> {
                 }
             })?;
         }
-        FleetChange::Add(more) => (0..*more).for_each(|_| add(&mut changed)),
+        FleetChange::Add(more) => (0..*more).for_each(|_| add_pod(&mut changed)),
     }
     Ok(diff(
         &wanted.current,
@@ -171,7 +174,7 @@ pub fn owners(layout: &Layout) -> BTreeMap<Bucket, Holder> {
 }
 
 /// Removes the pods for which `gone` is true from the candidates, and notes their zones. `None`: no pod matched.
-fn take(wanted: &mut Wanted, gone: impl Fn(&Holder, &Candidate) -> bool) -> Option<()> {
+fn remove_pods(wanted: &mut Wanted, gone: impl Fn(&Holder, &Candidate) -> bool) -> Option<()> {
     let (gone, left) = std::mem::take(&mut wanted.candidates)
         .into_iter()
         .partition(|(holder, candidate)| gone(holder, candidate));
@@ -189,7 +192,7 @@ fn take(wanted: &mut Wanted, gone: impl Fn(&Holder, &Candidate) -> bool) -> Opti
 const USUAL_WEIGHT: u32 = 100;
 
 /// Adds a made-up pod to the candidates: with the next free number, the newest build, and in the emptiest zone.
-fn add(wanted: &mut Wanted) {
+fn add_pod(wanted: &mut Wanted) {
     let pods: BTreeSet<&str> = wanted
         .candidates
         .keys()

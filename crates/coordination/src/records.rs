@@ -212,13 +212,13 @@ impl ShardMapSpec {
     /// Returns whether the ShardMap has only values that are possible in a fleet with this many buckets.
     #[must_use]
     pub fn is_sound(&self, buckets: u16) -> bool {
-        let known = |bucket: &Bucket| bucket.0 < self.buckets;
+        let in_range = |bucket: &Bucket| bucket.0 < self.buckets;
         // Each successor needs a higher number, so numbers near the maximum (from `REACHABLE` on) are invalid.
         self.version < REACHABLE
             && self.term < REACHABLE
             && self.buckets == buckets
-            && self.grants.keys().all(known)
-            && self.moves.keys().all(known)
+            && self.grants.keys().all(in_range)
+            && self.moves.keys().all(in_range)
             && self
                 .members
                 .values()
@@ -252,9 +252,9 @@ impl ShardMapSpec {
     #[must_use]
     pub fn incarnation(&self, pod: &PodName) -> u64 {
         let member = self.members.get(pod).map_or(0, |member| member.incarnation);
-        let named = self.grants.values().map(|grant| &grant.owner);
-        let moving = self.moves.values().flat_map(|of| [&of.from, &of.to]);
-        named
+        let owners = self.grants.values().map(|grant| &grant.owner);
+        let moving = self.moves.values().flat_map(|mv| [&mv.from, &mv.to]);
+        owners
             .chain(moving)
             .chain([&self.leader])
             .filter(|holder| holder.pod == *pod)

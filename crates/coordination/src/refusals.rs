@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    leader::{Leader, above},
+    leader::{Leader, fences_out},
     message::Body,
     names::{Holder, REACHABLE},
     out::Out,
@@ -22,22 +22,22 @@ use base::{Bucket, Epoch};
 /// written there with the same or a higher epoch (fencing token). `by_bucket` has that epoch and replica.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Refusals {
-    known: BTreeMap<Bucket, (Epoch, Holder)>,
+    by_bucket: BTreeMap<Bucket, (Epoch, Holder)>,
     /// When to tell the leader again that this pod's writes were refused.
-    repeat: Option<Moment>,
+    resend_at: Option<Moment>,
 }
 
 impl Refusals {
     /// Records that a journal or a status has refused this pod's write for a bucket, because it has accepted
     /// `epoch` from the replica `holder`.
     pub(super) fn add(&mut self, bucket: Bucket, epoch: Epoch, holder: &Holder) {
-        let news = self
-            .known
+        let is_new = self
+            .by_bucket
             .get(&bucket)
             .is_none_or(|(known, _)| *known < epoch);
-        if news {
-            self.known.insert(bucket, (epoch, holder.clone()));
-            self.repeat = None;
+        if is_new {
+            self.by_bucket.insert(bucket, (epoch, holder.clone()));
+            self.resend_at = None;
         }
     }
 
@@ -57,21 +57,21 @@ impl Refusals {
         out: &mut Out,
     ) {
         let map = view.map.as_ref();
-        self.known.retain(|bucket, (epoch, holder)| {
+        self.by_bucket.retain(|bucket, (epoch, holder)| {
             let grant = map.and_then(|map| map.grants.get(bucket));
             grant.is_some_and(|grant| {
-                Some(&grant.owner) == view.holder.as_ref() && above(*epoch, holder, grant)
+                Some(&grant.owner) == view.identity.as_ref() && fences_out(*epoch, holder, grant)
             })
         });
-        if self.known.is_empty() {
-            self.repeat = None;
+        if self.by_bucket.is_empty() {
+            self.resend_at = None;
             return;
         }
-        if self.repeat.is_none_or(|at| at <= now) {
-            for (bucket, (epoch, holder)) in &self.known {
+        if self.resend_at.is_none_or(|at| at <= now) {
+            for (bucket, (epoch, holder)) in &self.by_bucket {
                 if let Some(leader) = &mut leader {
-                    leader.fenced(*bucket, *epoch, holder);
-                } else if let Some(leader) = view.leading() {
+                    leader.on_fenced(*bucket, *epoch, holder);
+                } else if let Some(leader) = view.leader_id() {
                     let body = Body::Fenced {
                         bucket: *bucket,
                         epoch: *epoch,
@@ -81,10 +81,10 @@ impl Refusals {
                 }
             }
             // An epoch near the maximum can never be exceeded, so it is reported only once.
-            self.known.retain(|_, (epoch, _)| epoch.0 < REACHABLE);
-            self.repeat = Some(now.after(view.timing.repeat));
+            self.by_bucket.retain(|_, (epoch, _)| epoch.0 < REACHABLE);
+            self.resend_at = Some(now.after(view.timing.repeat));
         }
-        if let Some(at) = self.repeat.filter(|_| !self.known.is_empty()) {
+        if let Some(at) = self.resend_at.filter(|_| !self.by_bucket.is_empty()) {
             out.wake_at(at);
         }
     }
@@ -122,7 +122,7 @@ mod tests {
             |number| lease(number, 2),
         );
         let record = stored(Record::Leader(record), at);
-        view.observe(ms(1), &Object::Leader, Some(&record), Some(ms(1)));
+        view.observe_lease(ms(1), &Object::Leader, Some(&record), Some(ms(1)));
     }
 
     #[test]
@@ -135,7 +135,7 @@ mod tests {
         led(&mut view, "l2", Some(2));
         refusals.step(ms(2), &view, None, &mut out);
         assert!(sent_reports(&mut out).is_empty(), "not at every turn");
-        let at = out.wake().expect("it comes back to it");
+        let at = out.next_wake().expect("it comes back to it");
         refusals.step(at, &view, None, &mut out);
         assert_eq!(sent_reports(&mut out), [(holder(2), Bucket(0))]);
         refusals.step(at.after(view.timing.repeat), &view, None, &mut out);

@@ -14,7 +14,7 @@
 use std::sync::Arc;
 
 use super::{
-    chance::{Backoff, Chance},
+    chance::{Backoff, Rng},
     event::{Death, Event},
     names::{Holder, REACHABLE},
     out::{Out, Purpose},
@@ -28,7 +28,7 @@ use super::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     /// This process hasn't joined the fleet yet, and has no identity `pod#incarnation`.
-    Unborn,
+    Joining,
     /// This process is a member of the fleet, with an identity such as `core-0#3`, and renews its member Lease.
     Live,
     /// This process is leaving the fleet. All that it still has to do is to write that into its member Lease.
@@ -40,46 +40,46 @@ enum Phase {
 /// State of this replica's own member Lease in the API server, as far as known.
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "there is one")]
-enum Stand {
+enum OwnLease {
     /// This replica's member Lease must be read: nothing is known of it, or an answer was lost.
-    Unsure,
+    Unknown,
     /// This replica has no member Lease.
     Absent,
     /// This replica's member Lease exists, at this version and with this content (`None`: unreadable).
-    There(ResourceVersion, Option<MemberRecord>),
+    Present(ResourceVersion, Option<MemberRecord>),
 }
 
 /// Writes this replica's own member Lease: to join the fleet, to show every few seconds that the replica lives, and
 /// to leave.
 #[derive(Clone, Debug)]
-pub(super) struct Register {
+pub(super) struct Membership {
     phase: Phase,
-    stand: Stand,
+    lease: OwnLease,
     /// True if this replica's member Lease must be read again, since a watch showed something unexpected. The answer to
     /// a read that is already under way may be older than that.
-    doubt: bool,
-    claim: u64,
+    must_read: bool,
+    nonce: u64,
     /// Highest incarnation, the number after `#` in `core-0#3`, that this process has had or tried to get.
-    highest: u64,
+    incarnation: u64,
     renewals: u64,
     /// When the last confirmed renewal of this replica's member Lease was sent.
-    renewed: Option<Moment>,
+    renewed_at: Option<Moment>,
     /// When this replica's member Lease must be renewed next.
-    due: Moment,
+    renew_at: Moment,
     backoff: Backoff,
 }
 
-impl Register {
-    pub(super) fn new(view: &View, chance: &mut Chance) -> Self {
+impl Membership {
+    pub(super) fn new(view: &View, rng: &mut Rng) -> Self {
         Self {
-            phase: Phase::Unborn,
-            stand: Stand::Unsure,
-            doubt: false,
-            claim: chance.next(),
-            highest: 0,
+            phase: Phase::Joining,
+            lease: OwnLease::Unknown,
+            must_read: false,
+            nonce: rng.next_u64(),
+            incarnation: 0,
             renewals: 0,
-            renewed: None,
-            due: Moment(0),
+            renewed_at: None,
+            renew_at: Moment(0),
             backoff: Backoff::new(view.timing.retry, view.timing.retry_most),
         }
     }
@@ -106,9 +106,9 @@ impl Register {
 
     /// Returns whether this replica's stored member Lease tells others that it drains.
     pub(super) const fn lease_shows_drain(&self) -> bool {
-        match &self.stand {
-            Stand::There(_, Some(record)) => record.draining,
-            Stand::There(_, None) | Stand::Absent | Stand::Unsure => false,
+        match &self.lease {
+            OwnLease::Present(_, Some(record)) => record.draining,
+            OwnLease::Present(_, None) | OwnLease::Absent | OwnLease::Unknown => false,
         }
     }
 
@@ -121,31 +121,31 @@ impl Register {
             ..
         }) = stored
         else {
-            self.doubt = true;
+            self.must_read = true;
             return None;
         };
-        if let Some(death) = self.verdict(view, record) {
+        if let Some(death) = self.death_in_lease(view, record) {
             return Some(death);
         }
-        let late = record.claim == self.claim
+        let is_own_write = record.claim == self.nonce
             && record.renewals <= self.renewals
             && record.challenge.is_none();
-        let known = matches!(&self.stand, Stand::There(known, _) if known == resource_version);
-        self.doubt |= !late && !known;
+        let known = matches!(&self.lease, OwnLease::Present(known, _) if known == resource_version);
+        self.must_read |= !is_own_write && !known;
         None
     }
 
     /// Returns why this replica must give up its identity `pod#incarnation`, if `record`, its member Lease, shows that
     /// it was declared dead or replaced. The Lease's `claim` is the random nonce of the process that wrote it.
-    fn verdict(&self, view: &View, record: &MemberRecord) -> Option<Death> {
-        let holder = view.holder.as_ref()?;
+    fn death_in_lease(&self, view: &View, record: &MemberRecord) -> Option<Death> {
+        let holder = view.identity.as_ref()?;
         if record.holder.incarnation > holder.incarnation {
             return Some(Death::Superseded);
         }
         if record.holder != *holder {
             return None;
         }
-        if record.claim != self.claim {
+        if record.claim != self.nonce {
             return Some(Death::Superseded);
         }
         let marked = matches!(record.life, Life::Marked) && !planted!(view.protocol, MarkedGoesOn);
@@ -154,22 +154,22 @@ impl Register {
     }
 
     /// Returns why this replica's identity `pod#incarnation` is over, if the ShardMap says so.
-    pub(super) fn mapped(view: &View) -> Option<Death> {
-        let (holder, map) = (view.holder.as_ref()?, view.map.as_ref()?);
+    pub(super) fn death_in_map(view: &View) -> Option<Death> {
+        let (holder, map) = (view.identity.as_ref()?, view.map.as_ref()?);
         let member = map.members.get(&holder.pod)?;
-        let over = member.incarnation > holder.incarnation
+        let is_dead = member.incarnation > holder.incarnation
             || (member.incarnation == holder.incarnation && !member.state.lives());
-        (over && !planted!(view.protocol, MarkedGoesOn)).then_some(Death::Down)
+        (is_dead && !planted!(view.protocol, MarkedGoesOn)).then_some(Death::Down)
     }
 
     /// Gives up this replica's identity `pod#incarnation`, and draws a new nonce, so that writes of its member Lease
     /// under the old identity are no longer taken for its own. The process then rejoins, unless it is leaving.
-    pub(super) fn die(&mut self, now: Moment, chance: &mut Chance) {
-        self.renewed = None;
-        self.claim = chance.next();
-        self.due = now;
+    pub(super) fn reset_identity(&mut self, now: Moment, rng: &mut Rng) {
+        self.renewed_at = None;
+        self.nonce = rng.next_u64();
+        self.renew_at = now;
         self.phase = match self.phase {
-            Phase::Unborn | Phase::Live => Phase::Unborn,
+            Phase::Joining | Phase::Live => Phase::Joining,
             Phase::Leaving | Phase::Ended => Phase::Leaving,
         };
     }
@@ -180,29 +180,29 @@ impl Register {
         if self.phase == Phase::Ended {
             return None;
         }
-        if self.phase == Phase::Leaving && view.holder.is_none() {
+        if self.phase == Phase::Leaving && view.identity.is_none() {
             self.end(out);
             return None;
         }
         let object = Object::Member(view.me.pod.clone());
-        if out.busy(&object) {
+        if out.in_flight(&object) {
             return None;
         }
-        if let Some(until) = self.backoff.waits(now) {
+        if let Some(until) = self.backoff.retry_at(now) {
             out.wake_at(until);
             return None;
         }
-        if self.doubt || matches!(self.stand, Stand::Unsure) {
-            self.doubt = false;
-            out.ask(now, object, Purpose::Read, Op::Read);
+        if self.must_read || matches!(self.lease, OwnLease::Unknown) {
+            self.must_read = false;
+            out.request(now, object, Purpose::Read, Op::Read);
             return None;
         }
         match self.phase {
-            Phase::Unborn => self.claim(now, view, out),
+            Phase::Joining => self.join(now, view, out),
             Phase::Live => return self.renew(now, view, out),
             Phase::Leaving => {
-                let record = self.record(now, view, Life::Gone);
-                self.write(now, out, Purpose::Goodbye, record);
+                let record = self.build_record(now, view, Life::Gone);
+                self.write(now, out, Purpose::Leave, record);
             }
             Phase::Ended => {}
         }
@@ -211,75 +211,75 @@ impl Register {
 
     /// Joins the fleet by writing the identity `pod#incarnation` into this pod's member Lease. The incarnation must
     /// exceed those of the pod's earlier processes. The ShardMap may still name one, so it must have been read first.
-    fn claim(&mut self, now: Moment, view: &View, out: &mut Out) {
-        let leaves = view.draining && !view.stays;
-        if matches!(view.stored_map, super::view::ObjectState::Unread) || leaves {
+    fn join(&mut self, now: Moment, view: &View, out: &mut Out) {
+        let terminating = view.draining && !view.cordoned;
+        if matches!(view.stored_map, super::view::ObjectState::Unread) || terminating {
             return;
         }
-        let stored = match &self.stand {
-            Stand::There(_, Some(record)) => record.holder.incarnation,
-            Stand::There(_, None) | Stand::Absent | Stand::Unsure => 0,
+        let in_lease = match &self.lease {
+            OwnLease::Present(_, Some(record)) => record.holder.incarnation,
+            OwnLease::Present(_, None) | OwnLease::Absent | OwnLease::Unknown => 0,
         };
-        let mapped = view
+        let in_map = view
             .map
             .as_ref()
             .map_or(0, |map| map.incarnation(&view.me.pod));
-        let known = [stored, mapped, self.highest]
+        let highest = [in_lease, in_map, self.incarnation]
             .into_iter()
             .filter(|number| *number + 1 < REACHABLE)
             .fold(0, u64::max);
-        self.highest = if planted!(view.protocol, IncarnationReused) && stored > 0 {
-            stored
+        self.incarnation = if planted!(view.protocol, IncarnationReused) && in_lease > 0 {
+            in_lease
         } else {
-            known + 1
+            highest + 1
         };
         self.renewals = 0;
-        let record = self.record(now, view, Life::Live);
-        self.write(now, out, Purpose::Claim, record);
+        let record = self.build_record(now, view, Life::Live);
+        self.write(now, out, Purpose::Join, record);
     }
 
     /// Renews this replica's member Lease when that is due, or at once if the Lease is outdated, damaged or has a
     /// liveness challenge from another replica. Returns why the replica must give up its identity, if it must.
     fn renew(&mut self, now: Moment, view: &View, out: &mut Out) -> Option<Death> {
-        let (asked, is_published) = match &self.stand {
-            Stand::There(_, Some(stored)) => (
-                stored.challenge.is_some() || stored.claim != self.claim,
+        let (is_urgent, is_published) = match &self.lease {
+            OwnLease::Present(_, Some(stored)) => (
+                stored.challenge.is_some() || stored.claim != self.nonce,
                 stored.ready == view.ready
                     && stored.draining == view.draining
-                    && (view.released == 0 || stored.released == view.released),
+                    && (view.ack_version == 0 || stored.released == view.ack_version),
             ),
-            Stand::There(_, None) | Stand::Unsure => (true, true),
-            Stand::Absent => {
+            OwnLease::Present(_, None) | OwnLease::Unknown => (true, true),
+            OwnLease::Absent => {
                 // The Lease was deleted by hand, or because this replica was declared dead long ago. Only a recent
                 // renewal rules out the latter.
-                let of_late = self
-                    .renewed
+                let is_recent = self
+                    .renewed_at
                     .is_some_and(|renewed| now.since(renewed) < view.timing.lease);
-                if !of_late {
+                if !is_recent {
                     return Some(Death::Lost);
                 }
                 (true, true)
             }
         };
-        if !asked && is_published && now < self.due {
-            out.wake_at(self.due);
+        if !is_urgent && is_published && now < self.renew_at {
+            out.wake_at(self.renew_at);
             return None;
         }
         self.renewals += 1;
-        let record = self.record(now, view, Life::Live);
+        let record = self.build_record(now, view, Life::Live);
         self.write(now, out, Purpose::Renew, record);
         None
     }
 
     /// Builds the content of this replica's member Lease. Writing it clears any liveness challenge.
-    fn record(&self, now: Moment, view: &View, life: Life) -> MemberRecord {
+    fn build_record(&self, now: Moment, view: &View, life: Life) -> MemberRecord {
         let me = &view.me;
         MemberRecord {
             holder: Holder {
                 pod: me.pod.clone(),
-                incarnation: self.highest,
+                incarnation: self.incarnation,
             },
-            claim: self.claim,
+            claim: self.nonce,
             pod_uid: Arc::clone(&me.pod_uid),
             address: Arc::clone(&me.address),
             region: Arc::clone(&me.region),
@@ -289,9 +289,9 @@ impl Register {
             protocol: me.protocol,
             ready: view.ready,
             draining: view.draining,
-            seen: view.highest_anywhere(),
-            term: view.term_anywhere(),
-            released: view.released,
+            seen: view.max_known_version(),
+            term: view.max_known_term(),
+            released: view.ack_version,
             renewals: self.renewals,
             renewed: now,
             life,
@@ -302,28 +302,28 @@ impl Register {
     fn write(&self, now: Moment, out: &mut Out, purpose: Purpose, record: MemberRecord) {
         let object = Object::Member(record.holder.pod.clone());
         let record = Record::Member(record);
-        let op = match &self.stand {
-            Stand::There(resource_version, _) => Op::Replace {
+        let op = match &self.lease {
+            OwnLease::Present(resource_version, _) => Op::Replace {
                 record,
                 resource_version: Arc::clone(resource_version),
             },
-            Stand::Absent | Stand::Unsure => Op::Create(record),
+            OwnLease::Absent | OwnLease::Unknown => Op::Create(record),
         };
-        out.ask(now, object, purpose, op);
+        out.request(now, object, purpose, op);
     }
 
     /// Handles the API server's answer to a request about this replica's own member Lease. Returns a [`Death`] if the
     /// replica was declared dead or replaced. The caller must then stop everything under its present identity.
-    pub(super) fn answered(
+    pub(super) fn on_answer(
         &mut self,
         now: Moment,
-        asked: (&Purpose, Moment),
+        request: (&Purpose, Moment),
         answer: &Answer,
         view: &mut View,
-        (chance, out): (&mut Chance, &mut Out),
+        (rng, out): (&mut Rng, &mut Out),
     ) -> Option<Death> {
-        let (purpose, sent) = asked;
-        let reading = !matches!(purpose, Purpose::Claim | Purpose::Renew | Purpose::Goodbye);
+        let (purpose, sent) = request;
+        let is_read = !matches!(purpose, Purpose::Join | Purpose::Renew | Purpose::Leave);
         match answer {
             Answer::Done(stored) => {
                 let record = match &stored.record {
@@ -335,32 +335,33 @@ impl Register {
                     | Record::Map(_)
                     | Record::Malformed(_) => None,
                 };
-                self.stand = Stand::There(Arc::clone(&stored.resource_version), record.clone());
-                if reading {
-                    return record.and_then(|record| self.verdict(view, &record));
+                self.lease =
+                    OwnLease::Present(Arc::clone(&stored.resource_version), record.clone());
+                if is_read {
+                    return record.and_then(|record| self.death_in_lease(view, &record));
                 }
                 self.backoff.reset();
-                self.confirmed(now, sent, purpose, view, out);
+                self.on_stored(now, sent, purpose, view, out);
             }
-            Answer::Absent if reading => self.stand = Stand::Absent,
-            Answer::Absent | Answer::Exists | Answer::Conflict => self.stand = Stand::Unsure,
+            Answer::Absent if is_read => self.lease = OwnLease::Absent,
+            Answer::Absent | Answer::Exists | Answer::Conflict => self.lease = OwnLease::Unknown,
             Answer::Refused(why) => {
                 out.emit(Event::WriteRefused(Arc::clone(why)));
-                self.unsure(now, chance);
+                self.on_failure(now, rng);
             }
-            Answer::Unknown => self.unsure(now, chance),
+            Answer::Unknown => self.on_failure(now, rng),
         }
         None
     }
 
     /// Handles a failed request: the member Lease is read again after a backoff.
-    fn unsure(&mut self, now: Moment, chance: &mut Chance) {
-        self.stand = Stand::Unsure;
-        self.backoff.failed(now, chance);
+    fn on_failure(&mut self, now: Moment, rng: &mut Rng) {
+        self.lease = OwnLease::Unknown;
+        self.backoff.on_failure(now, rng);
     }
 
     /// Records that the API server has stored this process's write of its member Lease.
-    fn confirmed(
+    fn on_stored(
         &mut self,
         now: Moment,
         sent: Moment,
@@ -368,36 +369,36 @@ impl Register {
         view: &mut View,
         out: &mut Out,
     ) {
-        if *purpose == Purpose::Goodbye {
+        if *purpose == Purpose::Leave {
             self.end(out);
             return;
         }
         // Another nonce (`claim`) means that this replica gave up its identity while the write was in flight.
-        let current = matches!(
-            &self.stand,
-            Stand::There(_, Some(record)) if record.claim == self.claim
+        let is_current = matches!(
+            &self.lease,
+            OwnLease::Present(_, Some(record)) if record.claim == self.nonce
         );
-        if !current {
+        if !is_current {
             return;
         }
-        if *purpose == Purpose::Claim {
+        if *purpose == Purpose::Join {
             let holder = Holder {
                 pod: view.me.pod.clone(),
-                incarnation: self.highest,
+                incarnation: self.incarnation,
             };
             self.phase = Phase::Live;
-            view.holder = Some(holder.clone());
+            view.identity = Some(holder.clone());
             out.push(Action::Became(holder.clone()));
             out.emit(Event::Joined(holder));
         }
-        self.renewed = Some(sent);
-        self.due = sent.after(view.timing.renew_member);
-        view.contact.confirmed(sent, now);
+        self.renewed_at = Some(sent);
+        self.renew_at = sent.after(view.timing.renew_member);
+        view.contact.on_renewal(sent, now);
     }
 
     /// Returns when the last confirmed renewal of this replica's member Lease was sent.
-    pub(super) const fn renewed(&self) -> Option<Moment> {
-        self.renewed
+    pub(super) const fn renewed_at(&self) -> Option<Moment> {
+        self.renewed_at
     }
 }
 

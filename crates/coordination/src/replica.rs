@@ -16,11 +16,11 @@ use std::{
 };
 
 use super::{
-    chance::{Backoff, Chance},
-    drain::{Drain, Parts},
+    chance::{Backoff, Rng},
+    drain::{Drain, DrainParts},
     elector::Elector,
     event::{Death, Event, MessageRejection},
-    evidence::{Evidence, Role},
+    evidence::{Detector, Role},
     gate::Gate,
     layout::Assign,
     leader::{Leader, LeaderContext},
@@ -30,7 +30,7 @@ use super::{
     port::{Action, Answer, Input, Moment, Object, Op, Record, Stored},
     protocol::Protocol,
     refusals::Refusals,
-    register::Register,
+    register::Membership,
     timing::{Timing, TimingError},
     view::{MapComparison, View},
 };
@@ -81,26 +81,26 @@ pub use ReplicaStatus as Standing;
 #[derive(Clone, Debug)]
 pub struct Replica {
     view: View,
-    chance: Chance,
+    rng: Rng,
     out: Out,
-    register: Register,
+    membership: Membership,
     gate: Gate,
-    evidence: Evidence,
+    detector: Detector,
     elector: Elector,
     leader: Leader,
     owner: Owner,
     drain: Drain,
     assign: Assign,
     /// True if the ShardMap must be read: a watch showed something odd, or another replica has seen a newer one.
-    ask_map: bool,
-    /// Time at which to read the ShardMap, because another replica has told of a newer version ([`View::hinted`]),
+    must_read_map: bool,
+    /// Time at which to read the ShardMap, because another replica has told of a newer version ([`View::peer_version`]),
     /// unless the watch shows that version first. `None`: no newer version is expected.
-    hint: Option<Moment>,
+    read_map_at: Option<Moment>,
     map_backoff: Backoff,
     /// Version of the stored ShardMap that was last reported as unusable, so that each is reported only once.
-    unfollowed: Option<u64>,
+    bad_version: Option<u64>,
     /// Pods whose messages were ignored, and why: each pair is reported once.
-    refused: BTreeSet<(PodName, MessageRejection)>,
+    logged_senders: BTreeSet<(PodName, MessageRejection)>,
     /// Number of ignored messages of other replicas, by reason.
     ignored: BTreeMap<MessageRejection, u64>,
     refusals: Refusals,
@@ -125,24 +125,24 @@ impl Replica {
         let gate = Gate::new(&timing, protocol);
         let map_backoff = Backoff::new(timing.retry, timing.retry_most);
         let view = View::new(me, timing, protocol);
-        let mut chance = Chance::new(seed);
+        let mut rng = Rng::new(seed);
         Ok(Self {
-            register: Register::new(&view, &mut chance),
+            membership: Membership::new(&view, &mut rng),
             elector: Elector::new(&view),
             leader: Leader::new(&view),
-            evidence: Evidence::default(),
+            detector: Detector::default(),
             owner: Owner::new(protocol),
             drain: Drain::default(),
             view,
-            chance,
+            rng,
             out,
             gate,
             assign,
-            ask_map: false,
-            hint: None,
+            must_read_map: false,
+            read_map_at: None,
             map_backoff,
-            unfollowed: None,
-            refused: BTreeSet::new(),
+            bad_version: None,
+            logged_senders: BTreeSet::new(),
             ignored: BTreeMap::new(),
             refusals: Refusals::default(),
         })
@@ -151,28 +151,29 @@ impl Replica {
     /// Handles one input, such as a message or an answer of the API server. `now` must never fall.
     pub fn handle(&mut self, now: Moment, input: Input) {
         // The process may have been paused, so its permission to write (the gate) is rechecked before any input.
-        self.gate.step(now, self.register.renewed(), &mut self.out);
+        self.gate
+            .step(now, self.membership.renewed_at(), &mut self.out);
         match input {
             Input::Answer { request, answer } => {
-                if let Some(pending) = self.out.answered(request) {
-                    self.answered(now, &pending, &answer);
+                if let Some(pending) = self.out.take_pending(request) {
+                    self.on_answer(now, &pending, &answer);
                 }
             }
             Input::Seen { object, stored } => self.on_watch_event(now, &object, stored.as_ref()),
-            Input::Current => self.gate.mapped(now),
-            Input::Link { holder, link } => self.link(now, holder, link),
-            Input::Message { from, message } => self.message(now, &from, message),
-            Input::Load(loads) => self.load(loads),
+            Input::Current => self.gate.confirm_map(now),
+            Input::Link { holder, link } => self.on_link(now, holder, link),
+            Input::Message { from, message } => self.on_message(now, &from, message),
+            Input::Load(loads) => self.on_load(loads),
             Input::Released { bucket, epoch } => {
                 self.owner
-                    .released(now, (bucket, epoch), &self.view, &mut self.out);
+                    .on_released(now, (bucket, epoch), &self.view, &mut self.out);
             }
             Input::Fenced {
                 bucket,
                 epoch,
                 holder,
-            } => self.fenced(bucket, epoch, &holder),
-            Input::Surveyed(epoch) => self.leader.remembered(None, epoch.0, None),
+            } => self.on_fenced(bucket, epoch, &holder),
+            Input::Surveyed(epoch) => self.leader.on_recalled(None, epoch.0, None),
             Input::Ready => {
                 self.view.ready = true;
                 self.view.changes += 1;
@@ -180,18 +181,18 @@ impl Replica {
             Input::Drain => {
                 self.drain.begin(now);
                 self.view.draining = true;
-                self.view.stays = false;
+                self.view.cordoned = false;
                 self.view.changes += 1;
             }
             Input::Vacate => {
                 self.view.draining = true;
-                self.view.stays = true;
+                self.view.cordoned = true;
                 self.view.changes += 1;
             }
             Input::Undrain => {
-                if self.drain.take_back() {
+                if self.drain.cancel() {
                     self.view.draining = false;
-                    self.view.stays = false;
+                    self.view.cordoned = false;
                     self.view.changes += 1;
                     self.owner.resume();
                 }
@@ -214,13 +215,13 @@ impl Replica {
     /// Returns when to call [`Replica::handle_timeout`] next. Each input and each timeout can change that time.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Moment> {
-        self.out.wake()
+        self.out.next_wake()
     }
 
     #[must_use]
     pub fn standing(&self) -> ReplicaStatus {
         ReplicaStatus {
-            holder: self.view.holder.clone(),
+            holder: self.view.identity.clone(),
             term: self.elector.term(),
             version: self.view.map.as_ref().map_or(0, |map| map.version),
             open: self.gate.is_open(),
@@ -232,39 +233,43 @@ impl Replica {
     /// leader election, the leader's duties, and the work on its buckets (shards).
     fn run_due_work(&mut self, now: Moment) {
         self.out.clear_wake();
-        if self.register.has_ended() {
+        if self.membership.has_ended() {
             return;
         }
-        self.out.set_seen_version(self.view.highest);
-        let mapped = Register::mapped(&self.view);
-        let death = mapped.or_else(|| self.register.step(now, &self.view, &mut self.out));
+        self.out.set_seen_version(self.view.max_version);
+        let map_death = Membership::death_in_map(&self.view);
+        let death = map_death.or_else(|| self.membership.step(now, &self.view, &mut self.out));
         if let Some(death) = death {
-            self.die(now, death);
+            self.end_identity(now, death);
             // The process rejoins at once under a new identity.
-            let none = self.register.step(now, &self.view, &mut self.out);
-            debug_assert!(none.is_none(), "a life that was never claimed can't end");
+            let no_death = self.membership.step(now, &self.view, &mut self.out);
+            debug_assert!(
+                no_death.is_none(),
+                "a life that was never claimed can't end"
+            );
         }
-        self.gate.step(now, self.register.renewed(), &mut self.out);
+        self.gate
+            .step(now, self.membership.renewed_at(), &mut self.out);
         self.drain.step(
             now,
-            Parts {
+            DrainParts {
                 view: &self.view,
-                register: &mut self.register,
+                membership: &mut self.membership,
                 elector: &mut self.elector,
                 owner: &mut self.owner,
                 out: &mut self.out,
             },
         );
         if self.drain.is_leaving() {
-            let none = self.register.step(now, &self.view, &mut self.out);
-            debug_assert!(none.is_none(), "one that leaves is not surprised");
+            let no_death = self.membership.step(now, &self.view, &mut self.out);
+            debug_assert!(no_death.is_none(), "one that leaves is not surprised");
             return;
         }
         let role = Role {
             leads: self.elector.term().is_some(),
-            damped: self.elector.damped(&self.view, now),
+            penalty_end: self.elector.penalty_end(&self.view, now),
         };
-        self.evidence.step(now, &self.view, role, &mut self.out);
+        self.detector.step(now, &self.view, role, &mut self.out);
         self.elector.step(now, &self.view, &mut self.out);
         let leads = self.elector.term().is_some();
         for (bucket, before) in self.view.hand_edited_buckets() {
@@ -273,19 +278,19 @@ impl Replica {
         }
         let leader = leads.then_some(&mut self.leader);
         self.refusals.step(now, &self.view, leader, &mut self.out);
-        if !leads || !self.drain.gives_lead_away(now, &self.view) {
-            self.lead(now);
+        if !leads || !self.drain.is_stepping_down(now, &self.view) {
+            self.step_leader(now);
         }
         self.read_map(now);
-        let held = self.owner.held();
+        let held_before = self.owner.held_count();
         self.owner.step(now, &self.view, self.assign, &mut self.out);
-        let released = self.owner.unacknowledged_version(now, &self.view);
-        if released != self.view.released {
-            self.view.released = released;
+        let ack_version = self.owner.ack_version(now, &self.view);
+        if ack_version != self.view.ack_version {
+            self.view.ack_version = ack_version;
             // Another pass writes the new value into the member Lease.
             self.out.wake_at(now);
         }
-        if self.view.draining && self.owner.held() < held {
+        if self.view.draining && self.owner.held_count() < held_before {
             // The drain was stepped before this bucket was dropped, and may be waiting for it: run again.
             self.out.wake_at(now);
         }
@@ -293,28 +298,28 @@ impl Replica {
 
     /// Steps the writer of the ShardMap. A leader sends itself no messages, so its own stopped buckets (shards) are
     /// reported to the writer directly.
-    fn lead(&mut self, now: Moment) {
+    fn step_leader(&mut self, now: Moment) {
         if let Some(me) = self
             .view
-            .holder
+            .identity
             .clone()
             .filter(|_| self.elector.term().is_some())
         {
             let stopped: Vec<_> = self.owner.stopped().collect();
             let version = self.view.map.as_ref().map_or(0, |map| map.version);
-            self.leader.released(now, &me, &stopped, version);
+            self.leader.on_released(now, &me, &stopped, version);
         }
         let context = LeaderContext {
             view: &mut self.view,
             elector: &mut self.elector,
-            evidence: &self.evidence,
+            detector: &self.detector,
             assign: self.assign,
-            chance: &mut self.chance,
+            rng: &mut self.rng,
             out: &mut self.out,
         };
         self.leader.step(now, context);
         // The writer may have asked for a higher term, which the elector must store in the leader Lease first.
-        if self.elector.bumping() {
+        if self.elector.is_bumping() {
             self.elector.step(now, &self.view, &mut self.out);
         }
     }
@@ -323,99 +328,105 @@ impl Replica {
     /// confirmed the known one for 5 s (the renewal interval of the member Lease).
     fn read_map(&mut self, now: Moment) {
         let wait = self.view.timing.renew_member;
-        let due = self.gate.last_mapped().map_or(now, |last| last.after(wait));
-        let due = match self.hint.filter(|_| self.view.hinted > self.view.highest) {
+        let due = self.gate.map_seen_at().map_or(now, |last| last.after(wait));
+        let due = match self
+            .read_map_at
+            .filter(|_| self.view.peer_version > self.view.max_version)
+        {
             Some(hint) => due.min(hint),
             None => due,
         };
-        if !self.ask_map && now < due {
+        if !self.must_read_map && now < due {
             self.out.wake_at(due);
             return;
         }
-        if self.out.busy(&Object::Map) {
+        if self.out.in_flight(&Object::Map) {
             return;
         }
-        if let Some(until) = self.map_backoff.waits(now) {
+        if let Some(until) = self.map_backoff.retry_at(now) {
             self.out.wake_at(until);
             return;
         }
-        self.ask_map = false;
-        self.hint = None;
-        self.out.ask(now, Object::Map, Purpose::Read, Op::Read);
+        self.must_read_map = false;
+        self.read_map_at = None;
+        self.out.request(now, Object::Map, Purpose::Read, Op::Read);
     }
 
     /// Ends this replica's present identity `pod#incarnation`: nothing more is done in its name.
-    fn die(&mut self, now: Moment, death: Death) {
-        self.view.holder = None;
+    fn end_identity(&mut self, now: Moment, death: Death) {
+        self.view.identity = None;
         self.view.changes += 1;
-        self.register.die(now, &mut self.chance);
+        self.membership.reset_identity(now, &mut self.rng);
         self.gate.step(now, None, &mut self.out);
         self.owner.drop_all(&mut self.out);
         self.refusals.clear();
-        self.elector.died(now, &mut self.out);
+        self.elector.on_death(now, &mut self.out);
         self.out.emit(Event::Died(death));
     }
 
     fn on_watch_event(&mut self, now: Moment, object: &Object, stored: Option<&Stored>) {
         match object {
             Object::Map => match self.view.observe_map(now, stored, None) {
-                MapComparison::Newer | MapComparison::Same => self.gate.mapped(now),
-                MapComparison::Late | MapComparison::Odd => self.ask_map = true,
+                MapComparison::Newer | MapComparison::Same => self.gate.confirm_map(now),
+                MapComparison::Late | MapComparison::Unusable => self.must_read_map = true,
             },
             Object::Leader => {
-                self.view.observe(now, object, stored, None);
+                self.view.observe_lease(now, object, stored, None);
                 self.elector.on_lease_seen(&self.view);
             }
             Object::Member(pod) => {
-                self.view.observe(now, object, stored, None);
+                self.view.observe_lease(now, object, stored, None);
                 if *pod == self.view.me.pod
-                    && let Some(death) = self.register.on_lease_seen(&self.view, stored)
+                    && let Some(death) = self.membership.on_lease_seen(&self.view, stored)
                 {
-                    self.die(now, death);
+                    self.end_identity(now, death);
                 }
             }
         }
     }
 
     /// Records the API server's answer to a request, and routes it to the part of the replica that made the request.
-    fn answered(&mut self, now: Moment, pending: &Pending, answer: &Answer) {
+    fn on_answer(&mut self, now: Moment, pending: &Pending, answer: &Answer) {
         let Pending {
             object,
             purpose,
             sent,
         } = pending;
         match answer {
-            Answer::Done(stored) => self.view.observe(now, object, Some(stored), Some(*sent)),
-            Answer::Absent => self.view.observe(now, object, None, Some(*sent)),
+            Answer::Done(stored) => self
+                .view
+                .observe_lease(now, object, Some(stored), Some(*sent)),
+            Answer::Absent => self.view.observe_lease(now, object, None, Some(*sent)),
             Answer::Exists | Answer::Conflict | Answer::Refused(_) | Answer::Unknown => {}
         }
-        let asked = (purpose, *sent);
+        let request = (purpose, *sent);
         match object {
-            Object::Map => self.map_answered(now, asked, answer),
+            Object::Map => self.on_map_answer(now, request, answer),
             Object::Leader => {
-                let chance = (&mut self.chance, &mut self.out);
+                let context = (&mut self.rng, &mut self.out);
                 self.elector
-                    .answered(now, asked, answer, &self.view, chance);
+                    .on_answer(now, request, answer, &self.view, context);
             }
             Object::Member(pod) if *pod == self.view.me.pod => {
-                let chance = (&mut self.chance, &mut self.out);
-                let death = self
-                    .register
-                    .answered(now, asked, answer, &mut self.view, chance);
+                let context = (&mut self.rng, &mut self.out);
+                let death =
+                    self.membership
+                        .on_answer(now, request, answer, &mut self.view, context);
                 if let Some(death) = death {
-                    self.die(now, death);
+                    self.end_identity(now, death);
                 }
             }
             Object::Member(pod) => {
-                if let Purpose::Check(holder)
+                if let Purpose::ReadPeer(holder)
                 | Purpose::Challenge(holder)
                 | Purpose::Mark(holder, _) = purpose
                 {
-                    let tools = (&self.view.timing, &mut self.chance, &mut self.out);
-                    self.evidence.answered(now, holder, asked, answer, tools);
+                    let context = (&self.view.timing, &mut self.rng, &mut self.out);
+                    self.detector
+                        .on_answer(now, holder, request, answer, context);
                 }
-                if *purpose == Purpose::Bury && !matches!(answer, Answer::Absent) {
-                    self.view.keep(now, pod);
+                if *purpose == Purpose::DeleteLease && !matches!(answer, Answer::Absent) {
+                    self.view.postpone_delete(now, pod);
                     if let Answer::Refused(why) = answer {
                         self.out.emit(Event::WriteRefused(Arc::clone(why)));
                     }
@@ -425,41 +436,41 @@ impl Replica {
     }
 
     /// Handles the API server's answer to a request about the ShardMap: updates the view, then informs the leader.
-    fn map_answered(&mut self, now: Moment, asked: (&Purpose, Moment), answer: &Answer) {
-        let (purpose, sent) = asked;
+    fn on_map_answer(&mut self, now: Moment, request: (&Purpose, Moment), answer: &Answer) {
+        let (purpose, sent) = request;
         let comparison = match answer {
             Answer::Done(stored) => self.view.observe_map(now, Some(stored), Some(sent)),
             Answer::Absent => self.view.observe_map(now, None, Some(sent)),
             Answer::Exists | Answer::Conflict | Answer::Refused(_) | Answer::Unknown => {
-                MapComparison::Odd
+                MapComparison::Unusable
             }
         };
-        if let (MapComparison::Odd, Answer::Done(stored)) = (&comparison, answer)
+        if let (MapComparison::Unusable, Answer::Done(stored)) = (&comparison, answer)
             && let Record::Map(spec) = &stored.record
-            && self.unfollowed != Some(spec.version)
+            && self.bad_version != Some(spec.version)
         {
-            self.unfollowed = Some(spec.version);
+            self.bad_version = Some(spec.version);
             let version = spec.version;
             self.out.emit(Event::NotFollowed { version });
         }
         // A failed request says nothing about the stored map, so the map is read again.
-        self.ask_map |= matches!(answer, Answer::Unknown | Answer::Refused(_));
+        self.must_read_map |= matches!(answer, Answer::Unknown | Answer::Refused(_));
         match comparison {
             MapComparison::Newer | MapComparison::Same | MapComparison::Late => {
                 self.map_backoff.reset();
-                self.gate.mapped(sent);
+                self.gate.confirm_map(sent);
             }
             // Nothing confirms that the known map is current, so the next read waits for a backoff.
-            MapComparison::Odd => self.map_backoff.failed(now, &mut self.chance),
+            MapComparison::Unusable => self.map_backoff.on_failure(now, &mut self.rng),
         }
         let context = LeaderContext {
             view: &mut self.view,
             elector: &mut self.elector,
-            evidence: &self.evidence,
+            detector: &self.detector,
             assign: self.assign,
-            chance: &mut self.chance,
+            rng: &mut self.rng,
             out: &mut self.out,
         };
-        self.leader.answered(now, purpose, answer, context);
+        self.leader.on_answer(now, purpose, answer, context);
     }
 }

@@ -48,7 +48,7 @@ impl Ring {
             .iter()
             .map(|seat| fnv1a(seat.pod.0.as_bytes()))
             .collect();
-        let even = seats.windows(2).all(|two| match two {
+        let same_weights = seats.windows(2).all(|pair| match pair {
             [a, b] => a.weight == b.weight,
             _ => true,
         });
@@ -58,11 +58,11 @@ impl Ring {
             scored.clear();
             let all = (0..=u16::MAX).zip(&seats).zip(&hashes);
             scored.extend(all.map(|((n, seat), hash)| {
-                let u = mix_bits(hash ^ mix_bits(u64::from(bucket)));
-                let score = if even {
-                    Score::even(u)
+                let mixed = mix_bits(hash ^ mix_bits(u64::from(bucket)));
+                let score = if same_weights {
+                    Score::unweighted(mixed)
                 } else {
-                    Score::weighted(u, seat.weight)
+                    Score::weighted(mixed, seat.weight)
                 };
                 (score, n)
             }));
@@ -89,20 +89,20 @@ impl Ring {
     pub fn second(&self, bucket: Bucket) -> Option<&PodName> {
         let mut others = self.ranked(bucket);
         let first = others.next()?;
-        let apart = others.clone().find(|seat| seat.zone != first.zone);
-        apart.or_else(|| others.next()).map(|seat| &seat.pod)
+        let other_zone = others.clone().find(|seat| seat.zone != first.zone);
+        other_zone.or_else(|| others.next()).map(|seat| &seat.pod)
     }
 
     /// Returns the indexes in `seats` of all pods, in the order in which they are preferred as a bucket's owner.
-    pub(super) fn places(&self, bucket: Bucket) -> &[u16] {
+    pub(super) fn ranking(&self, bucket: Bucket) -> &[u16] {
         let start = usize::from(bucket.0) * self.seats.len();
-        let places = self.order.get(start..start + self.seats.len());
-        places.unwrap_or_default()
+        let ranking = self.order.get(start..start + self.seats.len());
+        ranking.unwrap_or_default()
     }
 
     fn ranked(&self, bucket: Bucket) -> impl Iterator<Item = &Seat> + Clone {
-        let places = self.places(bucket).iter();
-        places.filter_map(|n| self.seats.get(usize::from(*n)))
+        let indexes = self.ranking(bucket).iter();
+        indexes.filter_map(|n| self.seats.get(usize::from(*n)))
     }
 }
 
@@ -110,26 +110,26 @@ impl Ring {
 /// of pod and bucket, taken as a number between 0 and 1. If two scores are equal, the larger `hash` wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Score {
-    length: u64,
+    neg_log: u64,
     weight: u32,
-    u: u64,
+    hash: u64,
 }
 
 impl Score {
-    fn weighted(u: u64, weight: u32) -> Self {
+    fn weighted(hash: u64, weight: u32) -> Self {
         Self {
-            length: negative_log2(u),
+            neg_log: negative_log2(hash),
             weight,
-            u,
+            hash,
         }
     }
 
     /// Creates a pod's score if all pods have the same weight. The largest hash then wins, so no logarithm is needed.
-    const fn even(u: u64) -> Self {
+    const fn unweighted(hash: u64) -> Self {
         Self {
-            length: 0,
+            neg_log: 0,
             weight: 1,
-            u,
+            hash,
         }
     }
 }
@@ -138,9 +138,9 @@ impl Ord for Score {
     fn cmp(&self, other: &Self) -> Ordering {
         // Compares `neg_log / weight` by cross-multiplying, so a weight of 0 counts as an infinite score. In a tie, the
         // larger hash comes first.
-        let mine = u128::from(self.length) * u128::from(other.weight);
-        let theirs = u128::from(other.length) * u128::from(self.weight);
-        mine.cmp(&theirs).then_with(|| other.u.cmp(&self.u))
+        let mine = u128::from(self.neg_log) * u128::from(other.weight);
+        let theirs = u128::from(other.neg_log) * u128::from(self.weight);
+        mine.cmp(&theirs).then_with(|| other.hash.cmp(&self.hash))
     }
 }
 
@@ -153,7 +153,7 @@ impl PartialOrd for Score {
 /// Number of binary digits after the point in the logarithms by which pods are ranked as owners of a bucket. With
 /// 32 digits, two given pods have the same value for only one bucket in thousands of millions. Each digit costs one
 /// of the 63 bits of precision with which the computation begins, so there are enough of them.
-const FRACTION: u32 = 32;
+const FRACTION_BITS: u32 = 32;
 
 /// Returns −log2(u / 2^64), by which pods are ranked as owners of a bucket; `u` is a hash of pod and bucket. The
 /// result is a fixed-point number with 32 binary digits after the point, rounded up, from 1 to 64 · 2^32. Natural
@@ -165,14 +165,14 @@ fn negative_log2(u: u64) -> u64 {
     // 1.2.2, exercise 25).
     let mut mantissa = u << zeros;
     let mut log = u64::from(63 - zeros);
-    for _ in 0..FRACTION {
+    for _ in 0..FRACTION_BITS {
         let square = (u128::from(mantissa) * u128::from(mantissa)) >> 63;
         let carry = square >> 64;
         log = (log << 1) | u64::try_from(carry).unwrap_or_default();
         // Below 2^64 after the shift: a square of less than 2 · 2^63 is less than 4 · 2^63.
         mantissa = u64::try_from(square >> carry).unwrap_or(u64::MAX);
     }
-    (64 << FRACTION) - log
+    (64 << FRACTION_BITS) - log
 }
 
 /// Returns the 64-bit FNV-1a hash of some bytes. The two constants are those that FNV-1a defines.

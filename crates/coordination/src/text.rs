@@ -88,19 +88,19 @@ pub fn decode(text: &ShardMapText) -> Result<ShardMapSpec, Malformed> {
         );
         return Err(malformed("spec.buckets", why));
     }
-    let version = number("spec.version", text.version)?;
+    let version = in_range("spec.version", text.version)?;
     Ok(ShardMapSpec {
-        term: number("spec.term", text.term)?,
+        term: in_range("spec.term", text.term)?,
         version,
-        leader: holder("spec.leader", &text.leader)?,
+        leader: parse_holder("spec.leader", &text.leader)?,
         buckets: text.buckets,
-        members: members(text)?,
-        grants: grants(text, version)?,
-        moves: moves(text, version)?,
+        members: decode_members(text)?,
+        grants: decode_grants(text, version)?,
+        moves: decode_moves(text, version)?,
     })
 }
 
-fn members(text: &ShardMapText) -> Result<BTreeMap<PodName, Member>, Malformed> {
+fn decode_members(text: &ShardMapText) -> Result<BTreeMap<PodName, Member>, Malformed> {
     if text.members.len() > MAP_MEMBERS {
         let why = format!(
             "has {} entries, more than {MAP_MEMBERS}",
@@ -110,14 +110,14 @@ fn members(text: &ShardMapText) -> Result<BTreeMap<PodName, Member>, Malformed> 
     }
     let mut members = BTreeMap::new();
     for (n, entry) in text.members.iter().enumerate() {
-        let at = |field: &str| format!("spec.members[{n}].{field}");
-        let incarnation = number(&at("incarnation"), entry.incarnation)?;
+        let path = |field: &str| format!("spec.members[{n}].{field}");
+        let incarnation = in_range(&path("incarnation"), entry.incarnation)?;
         // Name and incarnation must form a valid identity `pod#incarnation`.
-        let named = holder(&at("name"), &format!("{}#{incarnation}", entry.name))?;
+        let named = parse_holder(&path("name"), &format!("{}#{incarnation}", entry.name))?;
         if !WEIGHT.contains(&entry.weight) {
             let (least, most) = (WEIGHT.start(), WEIGHT.end());
             let why = format!("is {}, not from {least} to {most}", entry.weight);
-            return Err(malformed(at("weight"), why));
+            return Err(malformed(path("weight"), why));
         }
         let member = Member {
             incarnation,
@@ -127,7 +127,7 @@ fn members(text: &ShardMapText) -> Result<BTreeMap<PodName, Member>, Malformed> 
         };
         if members.insert(named.pod, member).is_some() {
             return Err(malformed(
-                at("name"),
+                path("name"),
                 format!("`{}` is there twice", entry.name),
             ));
         }
@@ -136,24 +136,24 @@ fn members(text: &ShardMapText) -> Result<BTreeMap<PodName, Member>, Malformed> 
 }
 
 /// Decodes the owner and the epoch (fencing token) of each bucket. No owner and no bucket may be listed twice.
-fn grants(text: &ShardMapText, version: u64) -> Result<BTreeMap<Bucket, Grant>, Malformed> {
+fn decode_grants(text: &ShardMapText, version: u64) -> Result<BTreeMap<Bucket, Grant>, Malformed> {
     let mut owners = BTreeSet::new();
     let mut grants = BTreeMap::new();
     for (n, entry) in text.assignments.iter().enumerate() {
-        let at = format!("spec.assignments[{n}]");
-        let owner = holder(&format!("{at}.owner"), &entry.owner)?;
+        let path = format!("spec.assignments[{n}]");
+        let owner = parse_holder(&format!("{path}.owner"), &entry.owner)?;
         if !owners.insert(owner.clone()) {
             let why = format!("`{owner}` has two entries");
-            return Err(malformed(format!("{at}.owner"), why));
+            return Err(malformed(format!("{path}.owner"), why));
         }
         for (epoch, set) in &entry.epochs {
-            let at = format!("{at}.epochs[{epoch}]");
-            let epoch = epoch_of(&at, epoch, version)?;
-            for bucket in buckets(&at, set)?.iter() {
+            let path = format!("{path}.epochs[{epoch}]");
+            let epoch = parse_epoch(&path, epoch, version)?;
+            for bucket in parse_buckets(&path, set)?.iter() {
                 let owner = owner.clone();
                 if let Some(other) = grants.insert(bucket, Grant { owner, epoch }) {
                     let why = format!("bucket {} is also {}'s", bucket.0, other.owner);
-                    return Err(malformed(at, why));
+                    return Err(malformed(path, why));
                 }
             }
         }
@@ -162,26 +162,26 @@ fn grants(text: &ShardMapText, version: u64) -> Result<BTreeMap<Bucket, Grant>, 
 }
 
 /// Decodes the pending moves of buckets (shards) between replicas, in a ShardMap of this `version`.
-fn moves(text: &ShardMapText, version: u64) -> Result<BTreeMap<Bucket, Move>, Malformed> {
+fn decode_moves(text: &ShardMapText, version: u64) -> Result<BTreeMap<Bucket, Move>, Malformed> {
     let mut moves = BTreeMap::new();
     for (n, entry) in text.moves.iter().enumerate() {
-        let at = |field: &str| format!("spec.moves[{n}].{field}");
-        let from = holder(&at("from"), &entry.from)?;
-        let to = holder(&at("to"), &entry.to)?;
+        let path = |field: &str| format!("spec.moves[{n}].{field}");
+        let from = parse_holder(&path("from"), &entry.from)?;
+        let to = parse_holder(&path("to"), &entry.to)?;
         if from == to {
             return Err(malformed(
-                at("to"),
+                path("to"),
                 format!("`{to}` is where it comes from"),
             ));
         }
-        let since = number(&at("since"), entry.since)?;
+        let since = in_range(&path("since"), entry.since)?;
         if since > version {
             return Err(malformed(
-                at("since"),
+                path("since"),
                 format!("{since} is above the version {version}"),
             ));
         }
-        for bucket in buckets(&at("buckets"), &entry.buckets)?.iter() {
+        for bucket in parse_buckets(&path("buckets"), &entry.buckets)?.iter() {
             let listed = Move {
                 from: from.clone(),
                 to: to.clone(),
@@ -190,7 +190,7 @@ fn moves(text: &ShardMapText, version: u64) -> Result<BTreeMap<Bucket, Move>, Ma
             };
             if moves.insert(bucket, listed).is_some() {
                 let why = format!("bucket {} moves twice", bucket.0);
-                return Err(malformed(at("buckets"), why));
+                return Err(malformed(path("buckets"), why));
             }
         }
     }
@@ -204,15 +204,15 @@ fn malformed(field: impl Into<String>, why: impl ToString) -> Malformed {
     }
 }
 
-fn number(field: &str, number: i64) -> Result<u64, Malformed> {
-    let counted = u64::try_from(number).ok().filter(|n| *n <= MOST);
-    counted.ok_or_else(|| malformed(field, format!("{number} is not between 0 and 2^52 - 1")))
+fn in_range(field: &str, number: i64) -> Result<u64, Malformed> {
+    let valid = u64::try_from(number).ok().filter(|n| *n <= MOST);
+    valid.ok_or_else(|| malformed(field, format!("{number} is not between 0 and 2^52 - 1")))
 }
 
 /// Parses an epoch, the version of the ShardMap at which a bucket was assigned. It can't exceed the map's `version`.
-fn epoch_of(field: &str, text: &str, version: u64) -> Result<Epoch, Malformed> {
-    let plain = text == "0" || !text.starts_with(['0', '+']);
-    let number = text.parse().ok().filter(|n| plain && *n <= MOST);
+fn parse_epoch(field: &str, text: &str, version: u64) -> Result<Epoch, Malformed> {
+    let canonical = text == "0" || !text.starts_with(['0', '+']);
+    let number = text.parse().ok().filter(|n| canonical && *n <= MOST);
     let Some(epoch) = number else {
         return Err(malformed(
             field,
@@ -228,11 +228,11 @@ fn epoch_of(field: &str, text: &str, version: u64) -> Result<Epoch, Malformed> {
     Ok(Epoch(epoch))
 }
 
-fn holder(field: &str, text: &str) -> Result<Holder, Malformed> {
+fn parse_holder(field: &str, text: &str) -> Result<Holder, Malformed> {
     let holder: Holder = text.parse().map_err(|error| malformed(field, error))?;
     let name = holder.pod.0.as_bytes();
-    let plain = |byte: &u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
-    if name.iter().all(plain) {
+    let is_dns_char = |byte: &u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
+    if name.iter().all(is_dns_char) {
         Ok(holder)
     } else {
         Err(malformed(
@@ -242,7 +242,7 @@ fn holder(field: &str, text: &str) -> Result<Holder, Malformed> {
     }
 }
 
-fn buckets(field: &str, text: &str) -> Result<Buckets, Malformed> {
+fn parse_buckets(field: &str, text: &str) -> Result<Buckets, Malformed> {
     text.parse().map_err(|error| malformed(field, error))
 }
 
@@ -264,13 +264,13 @@ pub fn encode(map: &ShardMapSpec) -> ShardMapText {
             .collect(),
     };
     ShardMapText {
-        term: integer(map.term),
-        version: integer(map.version),
+        term: to_i64(map.term),
+        version: to_i64(map.version),
         leader: map.leader.to_string(),
         buckets: map.buckets,
-        members: map.members.iter().map(member).collect(),
+        members: map.members.iter().map(encode_member).collect(),
         assignments: owned.into_iter().map(assignment).collect(),
-        moves: group_moves(map).into_iter().map(moving).collect(),
+        moves: group_moves(map).into_iter().map(encode_move).collect(),
     }
 }
 
@@ -285,22 +285,22 @@ fn group_moves(map: &ShardMapSpec) -> BTreeMap<(u64, Stage, &Holder, &Holder), B
     groups
 }
 
-fn moving(
+fn encode_move(
     ((since, stage, from, to), buckets): ((u64, Stage, &Holder, &Holder), Buckets),
 ) -> MoveText {
     MoveText {
         buckets: buckets.to_string(),
         from: from.to_string(),
         to: to.to_string(),
-        since: integer(since),
+        since: to_i64(since),
         stage: stage.into(),
     }
 }
 
-fn member((pod, member): (&PodName, &Member)) -> MemberText {
+fn encode_member((pod, member): (&PodName, &Member)) -> MemberText {
     MemberText {
         name: pod.to_string(),
-        incarnation: integer(member.incarnation),
+        incarnation: to_i64(member.incarnation),
         zone: member.zone.to_string(),
         weight: member.weight,
         state: member.state.into(),
@@ -309,7 +309,7 @@ fn member((pod, member): (&PodName, &Member)) -> MemberText {
 
 /// Converts a number, such as the ShardMap's version, to the signed type that the Kubernetes API uses. No number is
 /// too large for it, because all are below 2^52.
-fn integer(number: u64) -> i64 {
+fn to_i64(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
@@ -329,25 +329,25 @@ pub fn size(map: &ShardMapSpec) -> usize {
 /// leave no room.
 pub fn fit(map: &mut ShardMapSpec) -> Fitted {
     let mut fitted = Fitted::default();
-    let mut left = size(map);
-    if left > MERGE_ABOVE {
-        for owner in by_epochs(map) {
-            if left <= MERGE_ABOVE {
+    let mut bytes = size(map);
+    if bytes > MERGE_ABOVE {
+        for owner in fragmented_owners(map) {
+            if bytes <= MERGE_ABOVE {
                 break;
             }
-            fitted.merged += merge(map, &owner);
-            left = size(map);
+            fitted.merged += merge_epochs(map, &owner);
+            bytes = size(map);
         }
     }
-    while left >= FULL && postpone(map, &mut fitted) {
-        left = size(map);
+    while bytes >= FULL && postpone_moves(map, &mut fitted) {
+        bytes = size(map);
     }
     fitted
 }
 
 /// Returns the owners whose buckets have several epochs (versions at which they were assigned), the one with the most
 /// first. Each epoch takes space in the ShardMap. Moving buckets don't count.
-fn by_epochs(map: &ShardMapSpec) -> Vec<Holder> {
+fn fragmented_owners(map: &ShardMapSpec) -> Vec<Holder> {
     let mut epochs: BTreeMap<&Holder, BTreeSet<Epoch>> = BTreeMap::new();
     let kept = |(bucket, _): &(&Bucket, &Grant)| !map.moves.contains_key(bucket);
     for (_, grant) in map.grants.iter().filter(kept) {
@@ -365,7 +365,7 @@ fn by_epochs(map: &ShardMapSpec) -> Vec<Holder> {
 /// Gives all buckets of an owner the same new epoch, the ShardMap's version, and returns how many got a new one.
 /// The ShardMap has one list of buckets for each owner and epoch, so one list replaces several. Buckets that are to
 /// move keep their epoch.
-fn merge(map: &mut ShardMapSpec, owner: &Holder) -> usize {
+fn merge_epochs(map: &mut ShardMapSpec, owner: &Holder) -> usize {
     let (version, moves) = (Epoch(map.version), &map.moves);
     let of_owner = map.grants.iter_mut().filter(|(bucket, grant)| {
         grant.owner == *owner && grant.epoch != version && !moves.contains_key(bucket)
@@ -375,14 +375,16 @@ fn merge(map: &mut ShardMapSpec, owner: &Holder) -> usize {
 
 /// Shrinks an oversized ShardMap by leaving its last group of new moves of buckets for a later version, and returns
 /// whether it did. The only group is never removed, so that some buckets still move.
-fn postpone(map: &mut ShardMapSpec, fitted: &mut Fitted) -> bool {
+fn postpone_moves(map: &mut ShardMapSpec, fitted: &mut Fitted) -> bool {
     let version = map.version;
-    let new = |(since, stage, ..): &(u64, Stage, &Holder, &Holder)| {
+    let is_new = |(since, stage, ..): &(u64, Stage, &Holder, &Holder)| {
         *since == version && *stage == Stage::Ask
     };
     let groups = group_moves(map);
-    let some = groups.len() > 1;
-    let last = groups.into_iter().rfind(|(group, _)| some && new(group));
+    let several = groups.len() > 1;
+    let last = groups
+        .into_iter()
+        .rfind(|(group, _)| several && is_new(group));
     let Some((_, buckets)) = last else {
         return false;
     };

@@ -28,7 +28,7 @@ use base::Bucket;
 
 /// Liveness of another replica, as far as this one knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum Liveness {
     /// The replica's member Lease says that it lives.
     Alive,
     /// The replica's member Lease or the ShardMap says that it is dead. Its pod can only return as a new incarnation.
@@ -43,42 +43,42 @@ pub(super) struct View {
     pub(super) timing: Timing,
     pub(super) protocol: Protocol,
     /// Identity `pod#incarnation` under which this replica acts. `None`: it isn't a member of the fleet at present.
-    pub(super) holder: Option<Holder>,
+    pub(super) identity: Option<Holder>,
     pub(super) ready: bool,
     pub(super) draining: bool,
     /// True if an operator drains this replica. It then stays in the fleet without buckets.
-    pub(super) stays: bool,
+    pub(super) cordoned: bool,
     /// Newest ShardMap that this replica has seen, by which it works. `None`: it has seen none.
     pub(super) map: Option<Arc<ShardMapSpec>>,
     /// Since when this replica follows the ShardMap in `map`.
-    followed: Moment,
+    followed_at: Moment,
     /// Highest version of the ShardMap that this replica has seen.
-    pub(super) highest: u64,
+    pub(super) max_version: u64,
     /// Highest version of the ShardMap that another replica has told of in a message.
-    pub(super) hinted: u64,
+    pub(super) peer_version: u64,
     /// Usually 0. After two different ShardMaps with the same version, such as 7, this is 8. The replica reports in its
     /// member Lease that it has seen version 8, which makes the leader write a newer ShardMap in place of both.
-    passed: u64,
+    bumped_version: u64,
     /// Highest term in the copies of a lost ShardMap that other replicas have sent to this one. The leader that
     /// recreates the ShardMap needs a higher term.
-    pub(super) remembered: u64,
+    pub(super) recalled_term: u64,
     /// Highest term that this replica has seen in the leader Lease. Members report it in their own Leases: a leader
     /// that has just begun may need it if somebody deletes the leader Lease and the ShardMap.
     pub(super) lease_term: u64,
     /// State of the ShardMap in the API server, as this replica last heard of it.
     pub(super) stored_map: ObjectState<Arc<ShardMapSpec>>,
     /// Member Leases, this replica's own too.
-    pub(super) roster: BTreeMap<PodName, Observed<MemberRecord>>,
-    pub(super) leader: Option<Observed<LeaderRecord>>,
+    pub(super) leases: BTreeMap<PodName, Observed<MemberRecord>>,
+    pub(super) leader_lease: Option<Observed<LeaderRecord>>,
     /// Latest result of this replica's own attempts to reach each of the others.
     pub(super) links: BTreeMap<Holder, Link>,
     pub(super) contact: Contact,
     /// Buckets whose entry in the ShardMap was edited by hand, with the previous entry. A leader never lowers an epoch,
     /// or changes an owner without raising it. Nobody starts work on these buckets until they have a new epoch.
-    pub(super) odd: BTreeMap<Bucket, Grant>,
+    pub(super) edited: BTreeMap<Bucket, Grant>,
     /// Usually 0. If this replica has stopped work on all buckets that it must give away, but can't tell the leader
     /// by messages, it is the version of the ShardMap that demands this. The member Lease then tells it.
-    pub(super) released: u64,
+    pub(super) ack_version: u64,
     /// Counter of changes that may call for a new version of the ShardMap.
     pub(super) changes: u64,
 }
@@ -94,7 +94,7 @@ pub(super) enum MapComparison {
     Late,
     /// The received ShardMap is older than one seen before, differs from another one of the same version, can't be
     /// read, or is gone. This replica keeps its current one.
-    Odd,
+    Unusable,
 }
 
 impl View {
@@ -113,39 +113,39 @@ impl View {
             me,
             timing,
             protocol,
-            holder: None,
+            identity: None,
             ready: false,
             draining: false,
-            stays: false,
+            cordoned: false,
             map: None,
-            followed: Moment(0),
-            highest: 0,
-            hinted: 0,
-            passed: 0,
-            remembered: 0,
+            followed_at: Moment(0),
+            max_version: 0,
+            peer_version: 0,
+            bumped_version: 0,
+            recalled_term: 0,
             lease_term: 0,
             stored_map: ObjectState::Unread,
-            roster: BTreeMap::new(),
-            leader: None,
+            leases: BTreeMap::new(),
+            leader_lease: None,
             links: BTreeMap::new(),
-            odd: BTreeMap::new(),
-            released: 0,
+            edited: BTreeMap::new(),
+            ack_version: 0,
             changes: 0,
         }
     }
 
     /// Records the state of a member Lease or the leader Lease, as requested at `sent_at` (`None`: from a watch).
-    pub(super) fn observe(
+    pub(super) fn observe_lease(
         &mut self,
         now: Moment,
         object: &Object,
         stored: Option<&Stored>,
-        asked: Option<Moment>,
+        sent_at: Option<Moment>,
     ) {
         let changed = match object {
             Object::Leader => {
-                let leader = self.leader.get_or_insert_with(|| Observed::new(now));
-                let changed = leader.observe(now, stored, asked, |record| match record {
+                let leader = self.leader_lease.get_or_insert_with(|| Observed::new(now));
+                let changed = leader.observe(now, stored, sent_at, |record| match record {
                     // A term near the maximum leaves none for the next leader, so the Lease counts as unreadable.
                     Record::Leader(record) => Some(record.clone()).filter(|r| r.term < REACHABLE),
                     Record::Member(_) | Record::Map(_) | Record::Malformed(_) => None,
@@ -156,11 +156,11 @@ impl View {
             }
             Object::Member(pod) => {
                 let member = self
-                    .roster
+                    .leases
                     .entry(pod.clone())
                     .or_insert_with(|| Observed::new(now));
                 let before = member.record.as_ref().map(map_relevant_fields);
-                member.observe(now, stored, asked, |record| match record {
+                member.observe(now, stored, sent_at, |record| match record {
                     // Only a manual edit sets an incarnation near the maximum. Such a Lease counts as unreadable.
                     Record::Member(record) => Some(record.clone()).filter(|record| {
                         record.holder.pod == *pod && record.holder.incarnation < REACHABLE
@@ -172,7 +172,9 @@ impl View {
                     let dead: Vec<Holder> = self
                         .links
                         .keys()
-                        .filter(|holder| holder.pod == *pod && self.fate(holder) == Fate::Dead)
+                        .filter(|holder| {
+                            holder.pod == *pod && self.liveness(holder) == Liveness::Dead
+                        })
                         .cloned()
                         .collect();
                     self.links.retain(|holder, _| !dead.contains(holder));
@@ -185,9 +187,9 @@ impl View {
     }
 
     /// Restarts the wait before a dead replica's member Lease is deleted, because an attempt has failed.
-    pub(super) fn keep(&mut self, now: Moment, pod: &PodName) {
-        if let Some(observed) = self.roster.get_mut(pod) {
-            observed.changed = now;
+    pub(super) fn postpone_delete(&mut self, now: Moment, pod: &PodName) {
+        if let Some(observed) = self.leases.get_mut(pod) {
+            observed.changed_at = now;
         }
     }
 
@@ -198,38 +200,38 @@ impl View {
         &mut self,
         now: Moment,
         stored: Option<&Stored>,
-        asked: Option<Moment>,
+        sent_at: Option<Moment>,
     ) -> MapComparison {
-        let known = ObjectState::from_stored(stored, |record| match record {
-            Record::Map(spec) => Some(Arc::clone(spec)).filter(|spec| self.sound(spec)),
+        let state = ObjectState::from_stored(stored, |record| match record {
+            Record::Map(spec) => Some(Arc::clone(spec)).filter(|spec| self.is_valid(spec)),
             Record::Leader(_) | Record::Member(_) | Record::Malformed(_) => None,
         });
-        let spec = match &known {
-            ObjectState::There { record, .. } => record.clone(),
+        let spec = match &state {
+            ObjectState::Present { record, .. } => record.clone(),
             ObjectState::Unread | ObjectState::Absent => None,
         };
         if spec.is_some() && spec == self.map {
-            self.stored_map = known;
+            self.stored_map = state;
             return MapComparison::Same;
         }
         let version = spec.as_ref().map(|spec| spec.version);
         let newer = spec.filter(|spec| {
-            spec.version > self.highest || planted!(self.protocol, OlderMapFollowed)
+            spec.version > self.max_version || planted!(self.protocol, OlderMapFollowed)
         });
-        if newer.is_none() && asked.is_some_and(|asked| asked < self.followed) {
+        if newer.is_none() && sent_at.is_some_and(|sent_at| sent_at < self.followed_at) {
             return MapComparison::Late;
         }
-        if asked.is_some() || newer.is_some() {
-            self.stored_map = known;
+        if sent_at.is_some() || newer.is_some() {
+            self.stored_map = state;
             self.changes += 1;
         }
         let Some(newer) = newer else {
-            if asked.is_some() && version == Some(self.highest) {
+            if sent_at.is_some() && version == Some(self.max_version) {
                 // Two different maps have this version, and the leader may not know it. Reporting a higher version in
                 // this replica's Lease makes the leader recreate the map.
-                self.passed = self.highest + 1;
+                self.bumped_version = self.max_version + 1;
             }
-            return MapComparison::Odd;
+            return MapComparison::Unusable;
         };
         self.follow(now, newer);
         MapComparison::Newer
@@ -237,11 +239,11 @@ impl View {
 
     /// Makes `spec` the ShardMap that this replica works by, and drops the links to dead or replaced replicas.
     pub(super) fn follow(&mut self, now: Moment, spec: Arc<ShardMapSpec>) {
-        self.highest = self.highest.max(spec.version);
-        self.followed = now;
+        self.max_version = self.max_version.max(spec.version);
+        self.followed_at = now;
         for pod in spec.members.keys() {
             // If a member's Lease was never seen, its expiry timer starts now.
-            self.roster
+            self.leases
                 .entry(pod.clone())
                 .or_insert_with(|| Observed::new(now));
         }
@@ -253,92 +255,92 @@ impl View {
         });
         if let Some(before) = &self.map {
             // Detects manual edits: a leader never lowers a bucket's epoch, or changes its owner without raising it.
-            let odd = |(bucket, grant): (&Bucket, &Grant)| {
+            let find_edit = |(bucket, grant): (&Bucket, &Grant)| {
                 let old = before.grants.get(bucket)?;
-                let slip = old.owner != grant.owner
+                let reassigned = old.owner != grant.owner
                     && grant.epoch <= old.epoch
                     && !planted!(self.protocol, EpochKept);
-                let kept = self.odd.get(bucket).filter(|_| old == grant);
-                let found = (slip || grant.epoch < old.epoch).then_some(old);
-                Some((*bucket, found.or(kept)?.clone()))
+                let old_edit = self.edited.get(bucket).filter(|_| old == grant);
+                let new_edit = (reassigned || grant.epoch < old.epoch).then_some(old);
+                Some((*bucket, new_edit.or(old_edit)?.clone()))
             };
-            self.odd = spec.grants.iter().filter_map(odd).collect();
+            self.edited = spec.grants.iter().filter_map(find_edit).collect();
         }
         self.map = Some(spec);
     }
 
     /// Returns this replica's buckets whose entry in the ShardMap was edited by hand, each with the previous entry.
     pub(super) fn hand_edited_buckets(&self) -> impl Iterator<Item = (&Bucket, &Grant)> {
-        self.odd.iter().filter(|(bucket, _)| {
+        self.edited.iter().filter(|(bucket, _)| {
             let grant = self.map.as_ref().and_then(|map| map.grants.get(bucket));
-            grant.is_some_and(|grant| Some(&grant.owner) == self.holder.as_ref())
+            grant.is_some_and(|grant| Some(&grant.owner) == self.identity.as_ref())
         })
     }
 
     /// Returns whether a ShardMap has only values that are possible in this fleet.
-    pub(super) fn sound(&self, spec: &ShardMapSpec) -> bool {
+    pub(super) fn is_valid(&self, spec: &ShardMapSpec) -> bool {
         spec.is_sound(self.me.buckets)
     }
 
     /// Returns whether a pod has no member Lease at all. A Lease that can't be read counts as one.
     pub(super) fn has_no_lease(&self, pod: &PodName) -> bool {
-        self.roster
+        self.leases
             .get(pod)
             .is_none_or(|observed| observed.resource_version.is_none())
     }
 
     /// Returns whether `holder` hasn't joined the fleet: its pod has no member Lease, or one of an earlier incarnation.
-    pub(super) fn is_unborn(&self, holder: &Holder) -> bool {
-        self.record(&holder.pod).map_or_else(
+    pub(super) fn has_not_joined(&self, holder: &Holder) -> bool {
+        self.lease_of(&holder.pod).map_or_else(
             || self.has_no_lease(&holder.pod),
             |record| record.holder.incarnation < holder.incarnation,
         )
     }
 
     /// Returns whether a replica lives, by the ShardMap and its member Lease. A later incarnation of its pod means no.
-    pub(super) fn fate(&self, holder: &Holder) -> Fate {
-        let mapped = self
+    pub(super) fn liveness(&self, holder: &Holder) -> Liveness {
+        let in_map = self
             .map
             .as_ref()
             .and_then(|map| map.members.get(&holder.pod));
-        if mapped.is_some_and(|member| {
+        if in_map.is_some_and(|member| {
             member.incarnation > holder.incarnation
                 || (member.incarnation == holder.incarnation && !member.state.lives())
         }) {
-            return Fate::Dead;
+            return Liveness::Dead;
         }
-        let Some(record) = self.record(&holder.pod) else {
-            return Fate::Unknown;
+        let Some(record) = self.lease_of(&holder.pod) else {
+            return Liveness::Unknown;
         };
         match (
             record.holder.incarnation.cmp(&holder.incarnation),
             record.life,
         ) {
             (std::cmp::Ordering::Greater, _)
-            | (std::cmp::Ordering::Equal, Life::Marked | Life::Gone) => Fate::Dead,
-            (std::cmp::Ordering::Equal, Life::Live) => Fate::Alive,
-            (std::cmp::Ordering::Less, _) => Fate::Unknown,
+            | (std::cmp::Ordering::Equal, Life::Marked | Life::Gone) => Liveness::Dead,
+            (std::cmp::Ordering::Equal, Life::Live) => Liveness::Alive,
+            (std::cmp::Ordering::Less, _) => Liveness::Unknown,
         }
     }
 
-    pub(super) fn record(&self, pod: &PodName) -> Option<&MemberRecord> {
-        self.roster.get(pod)?.record.as_ref()
+    pub(super) fn lease_of(&self, pod: &PodName) -> Option<&MemberRecord> {
+        self.leases.get(pod)?.record.as_ref()
     }
 
     /// Returns the other live replicas, with the contents of their member Leases.
     pub(super) fn peers(&self) -> impl Iterator<Item = (&Holder, &MemberRecord)> {
-        self.roster
+        self.leases
             .values()
             .filter_map(|observed| observed.record.as_ref())
             .filter(|record| record.life == Life::Live && record.holder.pod != self.me.pod)
             .map(|record| (&record.holder, record))
-            .filter(|(holder, _)| self.fate(holder) == Fate::Alive)
+            .filter(|(holder, _)| self.liveness(holder) == Liveness::Alive)
     }
 
     /// Returns whether there may be other pods in the fleet: any pod counts that has a member Lease, unless the
     /// Lease says that the pod has left. Even a pod that was declared dead counts, since it may be back already.
     pub(super) fn may_have_peers(&self) -> bool {
-        self.roster.iter().any(|(pod, observed)| {
+        self.leases.iter().any(|(pod, observed)| {
             let gone = |record: &MemberRecord| record.life == Life::Gone;
             *pod != self.me.pod
                 && observed.resource_version.is_some()
@@ -347,8 +349,8 @@ impl View {
     }
 
     /// Returns the replica that the leader Lease names.
-    pub(super) fn leading(&self) -> Option<&Holder> {
-        self.leader.as_ref()?.record.as_ref()?.holder.as_ref()
+    pub(super) fn leader_id(&self) -> Option<&Holder> {
+        self.leader_lease.as_ref()?.record.as_ref()?.holder.as_ref()
     }
 
     /// Returns whether this replica itself reaches another one.
@@ -362,7 +364,7 @@ impl View {
     }
 
     /// Returns the other replicas that may lead now: live, Ready, not draining, and not suspected of being dead.
-    pub(super) fn heirs(&self) -> impl Iterator<Item = (&Holder, &MemberRecord)> {
+    pub(super) fn successors(&self) -> impl Iterator<Item = (&Holder, &MemberRecord)> {
         self.peers()
             .filter(|(holder, record)| record.ready && !record.draining && !self.suspects(holder))
     }
@@ -370,34 +372,34 @@ impl View {
     /// Returns whether this replica may lead the fleet. It must be Ready, and its process must not be about to end.
     /// If an operator has drained it, so that it goes on without buckets, it may lead only if no other replica can.
     pub(super) fn may_lead(&self) -> bool {
-        self.ready && (!self.draining || (self.stays && self.heirs().next().is_none()))
+        self.ready && (!self.draining || (self.cordoned && self.successors().next().is_none()))
     }
 
     /// Returns how many replicas may try for the leader Lease before this one, when the leadership `term` ends. The
     /// order is a hash of term and pod name, so all replicas agree on it, and it differs for each term.
-    pub(super) fn rank(&self, term: u64) -> u32 {
+    pub(super) fn election_rank(&self, term: u64) -> u32 {
         let mine = succession_key(term, &self.me.pod);
-        let before = self
-            .heirs()
+        let ahead = self
+            .successors()
             .filter(|(holder, _)| succession_key(term, &holder.pod) > mine)
             .count();
-        u32::try_from(before).unwrap_or(u32::MAX)
+        u32::try_from(ahead).unwrap_or(u32::MAX)
     }
 
     /// Returns the highest version of the ShardMap that any replica is known to have seen.
-    pub(super) fn highest_anywhere(&self) -> u64 {
-        self.roster
+    pub(super) fn max_known_version(&self) -> u64 {
+        self.leases
             .values()
             .filter_map(|observed| observed.record.as_ref())
             .map(|record| record.seen)
-            .chain([self.passed])
+            .chain([self.bumped_version])
             .filter(|seen| *seen < HEALABLE)
-            .fold(self.highest.max(self.hinted), u64::max)
+            .fold(self.max_version.max(self.peer_version), u64::max)
     }
 
     /// Returns the highest term that any replica is known to have seen in the leader Lease.
-    pub(super) fn term_anywhere(&self) -> u64 {
-        self.roster
+    pub(super) fn max_known_term(&self) -> u64 {
+        self.leases
             .values()
             .filter_map(|observed| observed.record.as_ref())
             .map(|record| record.term)
@@ -407,26 +409,26 @@ impl View {
 
     /// Returns the highest term in any known ShardMap: the stored one, the one that this replica follows, and those
     /// that other replicas remember.
-    pub(super) fn map_term(&self) -> u64 {
+    pub(super) fn max_map_term(&self) -> u64 {
         if planted!(self.protocol, TermFromLeaseAlone) {
             return 0;
         }
         let stored = match &self.stored_map {
-            ObjectState::There { record, .. } => record.as_ref().map_or(0, |spec| spec.term),
+            ObjectState::Present { record, .. } => record.as_ref().map_or(0, |spec| spec.term),
             ObjectState::Unread | ObjectState::Absent => 0,
         };
         let followed = self.map.as_ref().map_or(0, |map| map.term);
-        stored.max(followed).max(self.remembered)
+        stored.max(followed).max(self.recalled_term)
     }
 
     /// Builds the input for assigning buckets to pods from a ShardMap. A moving bucket counts as its next owner's.
-    pub(super) fn wanted(&self, map: &ShardMapSpec) -> Wanted {
+    pub(super) fn assign_input(&self, map: &ShardMapSpec) -> Wanted {
         let candidates = map
             .holders()
             .filter(|(_, member)| member.state == MemberState::Active)
             .map(|(holder, member)| {
                 let record = self
-                    .record(&holder.pod)
+                    .lease_of(&holder.pod)
                     .filter(|record| record.holder == holder);
                 let candidate = Candidate {
                     zone: Arc::clone(&member.zone),
@@ -455,9 +457,9 @@ impl View {
             balance: Balance::Free,
             gain_percent: self.timing.gain_percent,
         };
-        for (bucket, of) in &map.moves {
-            if wanted.candidates.contains_key(&of.to) {
-                wanted.current.insert(*bucket, of.to.clone());
+        for (bucket, mv) in &map.moves {
+            if wanted.candidates.contains_key(&mv.to) {
+                wanted.current.insert(*bucket, mv.to.clone());
             }
         }
         wanted
@@ -465,12 +467,12 @@ impl View {
 
     /// Returns every replica of another pod that a Lease or the ShardMap names as alive.
     pub(super) fn listed_holders(&self) -> BTreeSet<Holder> {
-        let mapped = self.map.iter().flat_map(|map| map.holders());
-        let alive = mapped
+        let in_map = self.map.iter().flat_map(|map| map.holders());
+        let alive = in_map
             .filter(|(_, member)| member.state.lives())
             .map(|(holder, _)| holder);
         alive
-            .chain(self.leading().cloned())
+            .chain(self.leader_id().cloned())
             .chain(self.peers().map(|(holder, _)| holder.clone()))
             .filter(|holder| holder.pod != self.me.pod)
             .collect()

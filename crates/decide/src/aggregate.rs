@@ -49,7 +49,7 @@ pub fn covers(applied: &[Applied], item: ItemId) -> bool {
 /// Returns whether a later item of the same split event created the Observation. Items are written in order, so `item`
 /// was refused before and isn't counted, whatever [`covers`] says. `created_by` is `log/position/index`.
 #[must_use]
-pub fn behind(item: ItemId, created_by: &str) -> bool {
+pub fn precedes_creator(item: ItemId, created_by: &str) -> bool {
     let Some((record, index)) = created_by.rsplit_once('/') else {
         return false;
     };
@@ -105,6 +105,10 @@ fn later(one: Option<Time>, other: Option<&Time>) -> Option<Time> {
     }
 }
 
+/// Name of [`precedes_creator`] in earlier releases.
+#[doc(hidden)]
+pub use precedes_creator as behind;
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -136,7 +140,7 @@ mod tests {
     #[test]
     fn only_later_item_of_same_record_is_behind() {
         let item = id(7, 12, 3);
-        assert!(behind(item, "00000007/12/4"));
+        assert!(precedes_creator(item, "00000007/12/4"));
         for made_by in [
             "00000007/12/3",
             "00000007/12/2",
@@ -145,7 +149,7 @@ mod tests {
             "",
             "x",
         ] {
-            assert!(!behind(item, made_by), "{made_by}");
+            assert!(!precedes_creator(item, made_by), "{made_by}");
         }
     }
 

@@ -197,7 +197,7 @@ pub fn listed<N: AsRef<str>, V: AsRef<str>>(pairs: &[(N, V)]) -> Value {
 /// Builds a CEL map from each name in `pairs` to the result of `combine` for all values of that name.
 fn grouped<N: AsRef<str>, V: AsRef<str>>(
     pairs: &[(N, V)],
-    value: impl Fn(&[&str]) -> Value,
+    combine: impl Fn(&[&str]) -> Value,
 ) -> Value {
     let mut sorted: Vec<(&str, &str)> = pairs
         .iter()
@@ -210,7 +210,7 @@ fn grouped<N: AsRef<str>, V: AsRef<str>>(
         .filter_map(|group| {
             let name = group.first()?.0;
             let values: Vec<&str> = group.iter().map(|(_, value)| *value).collect();
-            Some((Key::String(name.into()), value(&values)))
+            Some((Key::String(name.into()), combine(&values)))
         });
     Value::map(entries.collect())
 }

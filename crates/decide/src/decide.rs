@@ -154,7 +154,7 @@ impl Compiled {
         let count = u32::try_from(count).unwrap_or(u32::MAX);
         let indices = indices_to_process(&record.event.origin, count)?;
         let batch_size = usize::try_from(indices.end - indices.start).unwrap_or(usize::MAX);
-        let details_share = limits::EXPLODED_DETAILS_BYTES / batch_size.max(1);
+        let details_bytes_each = limits::EXPLODED_DETAILS_BYTES / batch_size.max(1);
         let mut verdicts = Vec::with_capacity(batch_size);
         for index in indices.clone() {
             let at = usize::try_from(index).unwrap_or(usize::MAX);
@@ -166,7 +166,7 @@ impl Compiled {
                 budget: &mut *budget,
                 errors: &mut *errors,
                 absent_fields: Vec::new(),
-                max_details_bytes: details_share.min(limits::DETAILS_BYTES),
+                max_details_bytes: details_bytes_each.min(limits::DETAILS_BYTES),
                 dialect: self.spec.dialect,
             };
             verdicts.push(self.decide_item(record, index, &mut evaluation));

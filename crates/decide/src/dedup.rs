@@ -17,7 +17,7 @@ use super::{
     names,
     pipeline::{CompileError, DedupKind},
 };
-use cel::{Budget, Fault, Key, Program, Scope, Value, Variable, whole};
+use cel::{Budget, Fault, Key, Program, Scope, Value, Variable, exact_i64};
 
 /// Names of the Observation's fields that an Ingestor may list in `dedup.fields`. Events whose Observations have
 /// the same values in the listed fields count as duplicates. `details.<name>` is allowed, too.
@@ -79,17 +79,17 @@ impl Window {
     /// Returns the deduplication window that contains `at`; each lasts `length_ms`. The windows are offset by an amount
     /// taken from the fingerprint, so that those of different fingerprints don't all end at the same time.
     #[must_use]
-    pub fn of(fingerprint: &[u8; 32], at: Millis, millis: i64) -> Self {
-        let length = millis.max(1);
+    pub fn of(fingerprint: &[u8; 32], at: Millis, length_ms: i64) -> Self {
+        let length = length_ms.max(1);
         let [a, b, c, d, e, f, g, ..] = *fingerprint;
         // Seven bytes keep the number positive.
         let hash = i64::from_be_bytes([0, a, b, c, d, e, f, g]);
-        let shift = hash % length;
-        let number = at.0.saturating_sub(shift).div_euclid(length);
+        let offset = hash % length;
+        let number = at.0.saturating_sub(offset).div_euclid(length);
         let end = number
             .saturating_add(1)
             .saturating_mul(length)
-            .saturating_add(shift);
+            .saturating_add(offset);
         Self {
             number,
             end: Millis(end),
@@ -175,13 +175,13 @@ impl Compiled {
             Self::Window {
                 fields,
                 millis,
-                aggregates: counts,
+                aggregates: is_aggregate,
             } => {
                 let fingerprint = fingerprint(fields, evaluation)?;
                 let window = Window::of(&fingerprint, accepted_at, *millis);
                 let name = names::window(ingestor, &fingerprint, window.number);
                 let window_end = window.end;
-                let kind = if *counts {
+                let kind = if *is_aggregate {
                     DedupKind::Aggregate { window_end }
                 } else {
                     DedupKind::Fingerprint { window_end }
@@ -245,13 +245,13 @@ fn write_tagged(tag: u8, bytes: &[u8], out: &mut Vec<u8>) {
 /// Appends a value to `out` for the fingerprint, so that equal values give equal bytes: a tag for the type, the
 /// length where a type has one, and maps in the order of their keys. Equal numbers have the same encoding.
 pub(super) fn encode(value: &Value, budget: &mut Budget, out: &mut Vec<u8>) -> Result<(), Fault> {
-    budget.charge(1 + value.weight())?;
+    budget.charge(1 + value.read_cost())?;
     match value {
         Value::Null => out.push(b'n'),
         Value::Bool(bool) => out.extend_from_slice(&[b'b', u8::from(*bool)]),
         Value::Int(int) => write_tagged(b'i', int.to_string().as_bytes(), out),
         Value::Uint(uint) => write_tagged(b'i', uint.to_string().as_bytes(), out),
-        Value::Double(double) => match whole(*double) {
+        Value::Double(double) => match exact_i64(*double) {
             Some(int) => write_tagged(b'i', int.to_string().as_bytes(), out),
             // A whole double above `i64::MAX` and below 2^64 must encode like the equal `Uint`.
             None if double.fract() == 0.0 && (0.0..1.844_674_407_370_955_2e19).contains(double) => {

@@ -155,7 +155,10 @@ fn read_yaml(text: &str) -> Result<Vec<(Value, Lines)>, String> {
         serde_saphyr::from_multiple(text).map_err(|error| error.to_string())?;
     nodes
         .into_iter()
-        .map(|node| split(node, text, MAX_DEPTH, false).ok_or_else(|| "nested too deep".to_owned()))
+        .map(|node| {
+            to_json_and_lines(node, text, MAX_DEPTH, false)
+                .ok_or_else(|| "nested too deep".to_owned())
+        })
         .collect()
 }
 
@@ -298,8 +301,8 @@ fn kubectl_name(name: &str) -> Option<String> {
         .or_else(|| radix("0o", 8))
         .or_else(|| radix("0", 8))
         .or_else(|| digits.parse().ok());
-    let converted = match (vocabulary::truth(name), integer) {
-        (Some(truth), _) => truth.to_string(),
+    let converted = match (vocabulary::yaml_bool(name), integer) {
+        (Some(boolean), _) => boolean.to_string(),
         (None, _) if !is_number => return None,
         (None, Some(integer)) => integer.to_string(),
         (None, None) => digits.parse::<f32>().ok()?.to_string(),
@@ -309,21 +312,27 @@ fn kubectl_name(name: &str) -> Option<String> {
 
 /// Returns whether a node is a collection in `{ }` or `[ ]`.
 fn is_flow(node: &Spanned<Node>, text: &str) -> bool {
-    let written = text_at(node.referenced, text).unwrap_or_default();
+    let source_text = text_at(node.referenced, text).unwrap_or_default();
     match &node.value {
         Node::Scalar(_) => false,
-        Node::Fields(_) => written.starts_with('{'),
+        Node::Fields(_) => source_text.starts_with('{'),
         // An unindented block list has the location of its first item, so the `[` may belong to that item.
         Node::Items(items) => {
             let first = items.first().map(|first| first.referenced);
-            written.starts_with('[') && first.and_then(|at| text_at(at, text)) != Some(written)
+            source_text.starts_with('[')
+                && first.and_then(|at| text_at(at, text)) != Some(source_text)
         }
     }
 }
 
 /// Converts a YAML node to its JSON value and a tree of line numbers, with notes on what kubectl would read
 /// differently. `in_flow` is true within `{ }` or `[ ]`. Returns `None` if the node nests deeper than `depth`.
-fn split(node: Spanned<Node>, text: &str, depth: usize, in_flow: bool) -> Option<(Value, Lines)> {
+fn to_json_and_lines(
+    node: Spanned<Node>,
+    text: &str,
+    depth: usize,
+    in_flow: bool,
+) -> Option<(Value, Lines)> {
     let depth = depth.checked_sub(1)?;
     let line = Some(node.referenced.line()).filter(|line| *line > 0);
     let is_plain_value = is_plain(node.referenced, text);
@@ -334,7 +343,7 @@ fn split(node: Spanned<Node>, text: &str, depth: usize, in_flow: bool) -> Option
     let in_flow = in_flow || is_flow(&node, text);
     let (value, children) = match node.value {
         Node::Scalar(Value::String(word)) if is_plain_value => {
-            let value = vocabulary::truth(&word).map_or(Value::String(word), Value::Bool);
+            let value = vocabulary::yaml_bool(&word).map_or(Value::String(word), Value::Bool);
             (value, ChildLines::Nothing)
         }
         Node::Scalar(value) => (value, ChildLines::Nothing),
@@ -342,7 +351,7 @@ fn split(node: Spanned<Node>, text: &str, depth: usize, in_flow: bool) -> Option
             let mut object = serde_json::Map::new();
             let mut field_lines = Vec::new();
             for (name, field) in fields {
-                let (value, mut lines) = split(field, text, depth, in_flow)?;
+                let (value, mut lines) = to_json_and_lines(field, text, depth, in_flow)?;
                 if is_plain(name.referenced, text) {
                     lines.kubectl_name = kubectl_name(&name.value);
                 }
@@ -354,7 +363,7 @@ fn split(node: Spanned<Node>, text: &str, depth: usize, in_flow: bool) -> Option
         Node::Items(items) => {
             let parts: Option<Vec<_>> = items
                 .into_iter()
-                .map(|item| split(item, text, depth, in_flow))
+                .map(|item| to_json_and_lines(item, text, depth, in_flow))
                 .collect();
             let (values, lines) = parts?.into_iter().unzip();
             (Value::Array(values), ChildLines::Items(lines))

@@ -122,10 +122,10 @@ impl Field {
                 if map.is_empty() {
                     return Some(value);
                 }
-                let replaced = cel::plain(&value).and_then(|text| {
+                let replaced = cel::scalar_text(&value).and_then(|text| {
                     let mapped = map.get(&text);
                     // kubectl stores an unquoted key like `on` as `true`. Dialect 0 (old specs) ignores that.
-                    let boolean = vocabulary::truth(&text).filter(|_| evaluation.dialect > 0);
+                    let boolean = vocabulary::yaml_bool(&text).filter(|_| evaluation.dialect > 0);
                     mapped.or_else(|| map.get(&boolean?.to_string())).cloned()
                 });
                 Some(replaced.map_or(value, Value::String))
@@ -146,16 +146,16 @@ impl Field {
     pub(super) fn read<T>(
         &self,
         evaluation: &mut Evaluation<'_>,
-        make: impl Fn(&Value) -> Result<Option<T>, String>,
+        convert: impl Fn(&Value) -> Result<Option<T>, String>,
     ) -> Option<T> {
         if let Some(value) = self.value(evaluation) {
-            match make(&value) {
+            match convert(&value) {
                 Ok(Some(converted)) => return Some(converted),
                 Ok(None) => evaluation.record_empty(&self.path, &value),
                 Err(message) => evaluation.record_failure(&self.path, message),
             }
         }
-        make(&self.default()?).ok().flatten()
+        convert(&self.default()?).ok().flatten()
     }
 }
 
@@ -221,7 +221,7 @@ impl Evaluation<'_> {
             field: Arc::clone(path),
             message: format!(
                 "it gave {:?}, which says nothing",
-                cel::plain(value).unwrap_or_default()
+                cel::scalar_text(value).unwrap_or_default()
             ),
         });
     }

@@ -74,9 +74,9 @@ pub(super) fn decode_text<'b>(content_type: &str, body: &'b [u8]) -> Result<Cow<
         .unwrap_or_default();
     let declared = charset(content_type);
     let utf16 = bom.map(|(encoding, _)| encoding).or_else(|| {
-        let is_declared =
+        let declares_utf16 =
             declared.is_some_and(|charset| charset == UTF_16LE || charset == UTF_16BE);
-        detect_utf16(content).or_else(|| declared.filter(|_| is_declared))
+        detect_utf16(content).or_else(|| declared.filter(|_| declares_utf16))
     });
     if let Some(utf16) = utf16.filter(|encoding| *encoding != UTF_8) {
         return Ok(utf16.decode_without_bom_handling(content).0);

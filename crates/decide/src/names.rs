@@ -58,10 +58,10 @@ pub fn window(ingestor: &Identity, fingerprint: &[u8; 32], number: i64) -> Strin
 /// Returns the name of an alert's next Observation in a deduplication window, when it has ended or fires again. The
 /// name is derived from the UID of the previous Observation.
 #[must_use]
-pub fn after(ingestor: &Identity, before: &str) -> String {
+pub fn after(ingestor: &Identity, previous_uid: &str) -> String {
     build_name(
         ingestor,
-        &[ingestor.uid.as_bytes(), b"after", before.as_bytes()],
+        &[ingestor.uid.as_bytes(), b"after", previous_uid.as_bytes()],
     )
 }
 
@@ -71,7 +71,7 @@ const PAYLOAD_SUFFIX_BYTES: usize = 4;
 
 /// Returns a new id for an event whose sender has used its id before, for another payload.
 #[must_use]
-pub fn apart(event_id: &str, payload: &[u8; 32]) -> String {
+pub fn with_payload_suffix(event_id: &str, payload: &[u8; 32]) -> String {
     let digest: String = payload
         .iter()
         .take(PAYLOAD_SUFFIX_BYTES)
@@ -84,7 +84,7 @@ pub fn apart(event_id: &str, payload: &[u8; 32]) -> String {
 /// id before the first `/` names the provider. An id with `~` doesn't count: Zen Fabric has made it, because the
 /// provider's id was used twice.
 #[must_use]
-pub fn is_given(event_id: &str) -> bool {
+pub fn is_unsigned_provider_id(event_id: &str) -> bool {
     const PROVIDERS: [&str; 2] = ["github", "bitbucket"];
     let origin = event_id.split_once('/').map(|(origin, _)| origin);
     origin.is_some_and(|origin| PROVIDERS.contains(&origin)) && !event_id.contains('~')
@@ -163,6 +163,10 @@ pub fn digest(fields: &[&[u8]]) -> [u8; 32] {
     sha.finalize().into()
 }
 
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{is_unsigned_provider_id as is_given, with_payload_suffix as apart};
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -179,11 +183,14 @@ mod tests {
         let ingestor = identity("uid", name);
         let first = event(&ingestor, "github/d-1", 0);
         let beginning = identity("uid", beginning(&first));
-        let other = apart("github/d-1", &[7; 32]);
+        let other = with_payload_suffix("github/d-1", &[7; 32]);
         assert_eq!(other, "github/d-1~07070707");
         assert_eq!(event(&beginning, &other, 0), event(&ingestor, &other, 0));
-        assert!(is_given("github/d-1") && !is_given(&other));
-        assert!(!is_given("header/d-1") && !is_given("standardWebhooks/d-1"));
+        assert!(is_unsigned_provider_id("github/d-1") && !is_unsigned_provider_id(&other));
+        assert!(
+            !is_unsigned_provider_id("header/d-1")
+                && !is_unsigned_provider_id("standardWebhooks/d-1")
+        );
     }
 
     #[test]

@@ -73,24 +73,24 @@ impl Compiled {
         let detected_at = normalize.detected_at.as_ref();
         let mut compiled = Self {
             source: source
-                .and_then(|f| field("source", f, |text| require_value(source_name(text)))),
+                .and_then(|f| field("source", f, |text| require_value(parse_source(text)))),
             category: field("category", &normalize.category, |text| {
-                require_value(category(&Value::text(text)))
+                require_value(parse_category(&Value::text(text)))
             }),
             severity: field("severity", &normalize.severity, |text| {
-                require_value(severity(&Value::text(text), LATEST_DIALECT))
+                require_value(parse_severity(&Value::text(text), LATEST_DIALECT))
             }),
             event_type: field("eventType", &normalize.event_type, |text| {
-                require_value(event_type(&Value::text(text)))
+                require_value(parse_event_type(&Value::text(text)))
             }),
             detected_at: detected_at.and_then(|f| {
                 field("detectedAt", f, |text| {
-                    require_value(time(&Value::text(text), LATEST_DIALECT))
+                    require_value(parse_time(&Value::text(text), LATEST_DIALECT))
                 })
             }),
             ended: normalize.ended.as_ref().and_then(|f| {
                 field("ended", f, |text| {
-                    require_value(boolean(&Value::text(text)))
+                    require_value(parse_boolean(&Value::text(text)))
                 })
             }),
             resource: None,
@@ -152,29 +152,29 @@ impl Compiled {
         fn read<T>(
             field: Option<&Field>,
             evaluation: &mut Evaluation<'_>,
-            make: impl Fn(&Value) -> Result<Option<T>, String>,
+            convert: impl Fn(&Value) -> Result<Option<T>, String>,
         ) -> Option<T> {
-            field.and_then(|field| field.read(evaluation, make))
+            field.and_then(|field| field.read(evaluation, convert))
         }
         let dialect = evaluation.dialect;
         let source = read(self.source.as_ref(), evaluation, |value| {
-            source_name(&text(value)?)
+            parse_source(&scalar_text(value)?)
         });
         // A blank severity without a default becomes `info`, so that the event doesn't become a dead letter.
         let default = self.severity.as_ref().and_then(Field::default);
         let severity_if_blank = default.is_none().then_some(Severity::Info);
         let detected_at = read(self.detected_at.as_ref(), evaluation, |value| {
-            time(value, dialect)
+            parse_time(value, dialect)
         });
         Draft {
             source: source.unwrap_or_else(|| ingestor.to_owned()),
-            category: read(self.category.as_ref(), evaluation, category),
+            category: read(self.category.as_ref(), evaluation, parse_category),
             severity: read(self.severity.as_ref(), evaluation, |value| {
-                Ok(severity(value, dialect)?.or(severity_if_blank))
+                Ok(parse_severity(value, dialect)?.or(severity_if_blank))
             }),
-            event_type: read(self.event_type.as_ref(), evaluation, event_type),
+            event_type: read(self.event_type.as_ref(), evaluation, parse_event_type),
             detected_at: whole_seconds(detected_at.unwrap_or_else(|| timestamp(accepted_at))),
-            ended: read(self.ended.as_ref(), evaluation, boolean),
+            ended: read(self.ended.as_ref(), evaluation, parse_boolean),
             resource: self.resource(evaluation),
             details: self.details(evaluation),
         }
@@ -182,10 +182,10 @@ impl Compiled {
 
     /// Evaluates the Observation's `resource`, and cuts each part to its maximum length; `None` if all are absent.
     fn resource(&self, evaluation: &mut Evaluation<'_>) -> Option<Resource> {
-        let mut part = |field: &Option<Field>, longest: usize| {
-            let part = |value: &Value| Ok(Some(text(value)?).filter(|text| !is_blank(text)));
+        let mut part = |field: &Option<Field>, max_chars: usize| {
+            let part = |value: &Value| Ok(Some(scalar_text(value)?).filter(|text| !is_blank(text)));
             let sanitized = field.as_ref()?.read(evaluation, part)?;
-            Some(clip(&sanitized, longest))
+            Some(clip(&sanitized, max_chars))
         };
         let [api_version, kind, namespace, name] = self.resource.as_ref()?;
         let resource = Resource {
@@ -281,7 +281,7 @@ impl Compiled {
                 }
                 Err(fault) => {
                     let mut fields = self.details.iter();
-                    if let Some((_, field)) = fields.find(|(parsed, _)| *parsed == name) {
+                    if let Some((_, field)) = fields.find(|(detail_name, _)| *detail_name == name) {
                         evaluation.record_failure(&field.path, Fault::to_string(&fault));
                     }
                 }
@@ -336,11 +336,11 @@ fn require_value<T>(read: Result<Option<T>, String>) -> Result<(), String> {
     read?.map(drop).ok_or_else(|| "it says nothing".to_owned())
 }
 
-fn text(value: &Value) -> Result<String, String> {
-    cel::plain(value).ok_or_else(|| format!("it gave a {}, not a text", value.type_name()))
+fn scalar_text(value: &Value) -> Result<String, String> {
+    cel::scalar_text(value).ok_or_else(|| format!("it gave a {}, not a text", value.type_name()))
 }
 
-fn source_name(text: &str) -> Result<Option<String>, String> {
+fn parse_source(text: &str) -> Result<Option<String>, String> {
     let sanitized = sanitize(text, '-', LABEL);
     if sanitized.is_empty() && !text.is_empty() {
         return Err("a source has letters, digits and dashes".to_owned());
@@ -348,8 +348,8 @@ fn source_name(text: &str) -> Result<Option<String>, String> {
     Ok(Some(sanitized).filter(|sanitized| !sanitized.is_empty()))
 }
 
-fn category(value: &Value) -> Result<Option<Category>, String> {
-    let word = text(value)?;
+fn parse_category(value: &Value) -> Result<Option<Category>, String> {
+    let word = scalar_text(value)?;
     if is_blank(&word) {
         return Ok(None);
     }
@@ -360,13 +360,13 @@ fn category(value: &Value) -> Result<Option<Category>, String> {
 }
 
 /// Parses a severity; `Ok(None)` for a blank. `dialect` is the version of the word lists: 0 is the first release's.
-fn severity(value: &Value, dialect: u32) -> Result<Option<Severity>, String> {
-    let word = text(value)?;
+fn parse_severity(value: &Value, dialect: u32) -> Result<Option<Severity>, String> {
+    let word = scalar_text(value)?;
     if is_blank(&word) {
         return Ok(None);
     }
     let parsed = match dialect {
-        0 => vocabulary::original_severity(&word),
+        0 => vocabulary::first_release_severity(&word),
         _ => vocabulary::severity(&word),
     };
     parsed
@@ -374,8 +374,8 @@ fn severity(value: &Value, dialect: u32) -> Result<Option<Severity>, String> {
         .ok_or_else(|| format!("{:?} is no severity that is known", clip(&word, LABEL)))
 }
 
-fn event_type(value: &Value) -> Result<Option<String>, String> {
-    let text = text(value)?;
+fn parse_event_type(value: &Value) -> Result<Option<String>, String> {
+    let text = scalar_text(value)?;
     let sanitized = sanitize(&text, '_', EVENT_TYPE);
     if sanitized.is_empty() && !text.is_empty() {
         return Err("an event type needs a letter or digit".to_owned());
@@ -383,12 +383,12 @@ fn event_type(value: &Value) -> Result<Option<String>, String> {
     Ok(Some(sanitized).filter(|sanitized| !sanitized.is_empty()))
 }
 
-fn boolean(value: &Value) -> Result<Option<bool>, String> {
-    let word = text(value)?;
+fn parse_boolean(value: &Value) -> Result<Option<bool>, String> {
+    let word = scalar_text(value)?;
     if is_blank(&word) {
         return Ok(None);
     }
-    let parsed = vocabulary::truth(&word);
+    let parsed = vocabulary::yaml_bool(&word);
     parsed
         .map(Some)
         .ok_or_else(|| format!("{:?} is neither true nor false", clip(&word, LABEL)))
@@ -396,13 +396,13 @@ fn boolean(value: &Value) -> Result<Option<bool>, String> {
 
 /// Parses a time from a timestamp, a text or a Unix number; `Ok(None)` for a placeholder such as `never`. `dialect` is
 /// the version of the parsing rules: 0, the first release's, knows fewer text formats.
-fn time(value: &Value, dialect: u32) -> Result<Option<Timestamp>, String> {
+fn parse_time(value: &Value, dialect: u32) -> Result<Option<Timestamp>, String> {
     let parsed = match value {
         Value::Timestamp(at) => Some(*at),
         Value::String(text) if is_blank(text) || vocabulary::is_nothing(text) => return Ok(None),
-        Value::String(text) if dialect == 0 => times::text(text),
-        Value::String(text) => times::any(text).map_err(|error| error.to_string())?,
-        Value::Int(_) | Value::Uint(_) | Value::Double(_) => cel::plain(value)
+        Value::String(text) if dialect == 0 => times::parse_common(text),
+        Value::String(text) => times::parse_any(text).map_err(|error| error.to_string())?,
+        Value::Int(_) | Value::Uint(_) | Value::Double(_) => cel::scalar_text(value)
             .and_then(|text| text.parse().ok())
             .and_then(times::unix),
         _ => None,

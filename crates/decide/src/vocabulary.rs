@@ -313,7 +313,7 @@ pub fn is_nothing(word: &str) -> bool {
 
 /// Returns the boolean that YAML 1.1 reads from a word without quotes.
 #[must_use]
-pub fn truth(word: &str) -> Option<bool> {
+pub fn yaml_bool(word: &str) -> Option<bool> {
     match word {
         "y" | "Y" | "yes" | "Yes" | "YES" | "on" | "On" | "ON" | "true" | "True" | "TRUE" => {
             Some(true)
@@ -329,12 +329,12 @@ pub fn truth(word: &str) -> Option<bool> {
 /// word or level with a number, such as `1 - Critical`, `High (P2)` and `Severity 3`.
 #[must_use]
 pub fn severity(text: &str) -> Option<Severity> {
-    original_severity(text).or_else(|| numbered_severity(text))
+    first_release_severity(text).or_else(|| numbered_severity(text))
 }
 
 /// Parses a severity as the first release did: a word such as `critical`, or a CVSS score. Events that were accepted
 /// under `dialect` 0 (the version of the word lists) are read by this alone.
-pub(crate) fn original_severity(word: &str) -> Option<Severity> {
+pub(crate) fn first_release_severity(word: &str) -> Option<Severity> {
     let canonical = canonical_word(word)?;
     // Protobuf enums include their type's name: SEVERITY_HIGH, HIGH_SEVERITY.
     let stem = canonical
@@ -450,6 +450,10 @@ fn canonical_word(word: &str) -> Option<String> {
     Some(kept.map(|c| c.to_ascii_lowercase()).collect())
 }
 
+/// Name of [`yaml_bool`] in earlier releases.
+#[doc(hidden)]
+pub use yaml_bool as truth;
+
 #[cfg(test)]
 mod tests {
     use std::{collections::BTreeSet, fmt::Write as _};
@@ -563,7 +567,7 @@ mod tests {
         ] {
             for text in texts {
                 assert_eq!(super::severity(text), Some(severity), "{text}");
-                assert_eq!(original_severity(text), None, "{text}");
+                assert_eq!(first_release_severity(text), None, "{text}");
             }
         }
         for text in ["1 - Sales", "Room 2", "P9", "2/3", "#4"] {

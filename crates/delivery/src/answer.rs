@@ -13,7 +13,7 @@ const GONE_DELAY: Duration = Duration::from_mins(10);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The receiver has accepted the message.
-    Taken,
+    Accepted,
     /// The receiver will never accept this message, or accepts no message at all because the Destination's settings
     /// are wrong.
     Refused,
@@ -25,7 +25,7 @@ pub enum Verdict {
 #[must_use]
 pub const fn verdict(status: u16) -> Verdict {
     match status {
-        200..=299 => Verdict::Taken,
+        200..=299 => Verdict::Accepted,
         400 | 413 | 422 => Verdict::Refused,
         _ => Verdict::Failed,
     }
@@ -33,7 +33,7 @@ pub const fn verdict(status: u16) -> Verdict {
 
 /// Returns the delay that a receiver asks for: its `Retry-After`, but at least `GONE_DELAY` after 410 Gone.
 #[must_use]
-pub fn postponed(status: u16, retry_after: Option<Duration>) -> Option<Duration> {
+pub fn requested_delay(status: u16, retry_after: Option<Duration>) -> Option<Duration> {
     if status == 410 {
         retry_after.max(Some(GONE_DELAY))
     } else {
@@ -44,7 +44,7 @@ pub fn postponed(status: u16, retry_after: Option<Duration>) -> Option<Duration>
 /// Returns how long to wait before the next message after `failures` in a row: up to a minute, or as long as the
 /// receiver asks, at most an hour.
 #[must_use]
-pub fn wait(failures: u32, retry_after: Option<Duration>) -> Duration {
+pub fn retry_delay(failures: u32, retry_after: Option<Duration>) -> Duration {
     let backoff = match failures {
         0 | 1 => Duration::from_secs(1),
         2 => Duration::from_secs(5),
@@ -60,12 +60,13 @@ mod tests {
 
     #[test]
     fn retry_after_is_honoured_and_capped() {
-        let own = [1, 2, 3, 4, 99].map(|failures| wait(failures, None).as_secs());
+        let own = [1, 2, 3, 4, 99].map(|failures| retry_delay(failures, None).as_secs());
         assert_eq!(own, [1, 5, 30, 60, 60]);
-        let seconds = |failures, asked| wait(failures, Some(Duration::from_secs(asked))).as_secs();
+        let seconds =
+            |failures, asked| retry_delay(failures, Some(Duration::from_secs(asked))).as_secs();
         assert_eq!((seconds(1, 20), seconds(3, 20)), (20, 30));
         assert_eq!(seconds(1, u64::MAX), 3_600);
-        assert_eq!(postponed(410, None), Some(GONE_DELAY));
-        assert_eq!(postponed(503, None), None);
+        assert_eq!(requested_delay(410, None), Some(GONE_DELAY));
+        assert_eq!(requested_delay(503, None), None);
     }
 }

@@ -16,14 +16,15 @@ pub struct Digest {
     /// Observations that the message shows. In a chat message the most severe come first, and the earliest among
     /// equal ones. Other messages keep the order in which the Observations were made.
     pub shown: Vec<Item>,
-    pub others: Counts,
+    pub omitted_counts: Counts,
 }
 
 impl Digest {
     /// Returns how many Observations the message reports, shown or only counted.
     #[must_use]
     pub fn len(&self) -> u64 {
-        u64::try_from(self.shown.len()).unwrap_or(u64::MAX) + self.others.iter().sum::<u64>()
+        u64::try_from(self.shown.len()).unwrap_or(u64::MAX)
+            + self.omitted_counts.iter().sum::<u64>()
     }
 
     #[must_use]
@@ -40,9 +41,9 @@ impl Digest {
     /// too many, resolved alerts sort last, so that new alerts are shown first.
     pub(crate) fn add(&mut self, item: Item) {
         self.shown.push(item);
-        let is_long = self.len() > MAX_SHOWN as u64;
+        let has_too_many = self.len() > MAX_SHOWN as u64;
         self.shown
-            .sort_by_key(|item| (is_long && item.is_end(), item.spec.severity));
+            .sort_by_key(|item| (has_too_many && item.is_resolved(), item.spec.severity));
         while self.shown.len() > MAX_SHOWN || self.bytes() > MAX_MESSAGE_BYTES {
             if !self.omit_last() {
                 break;
@@ -57,12 +58,12 @@ impl Digest {
             return false;
         }
         if let Some(last) = self.shown.pop() {
-            let severity = if last.is_end() {
+            let severity = if last.is_resolved() {
                 Severity::Info
             } else {
                 last.spec.severity
             };
-            if let Some(count) = self.others.get_mut(severity as usize) {
+            if let Some(count) = self.omitted_counts.get_mut(severity as usize) {
                 *count += 1;
             }
         }
@@ -70,7 +71,7 @@ impl Digest {
     }
 
     pub(crate) fn merge(&mut self, later: Self) {
-        for (sum, more) in self.others.iter_mut().zip(later.others) {
+        for (sum, more) in self.omitted_counts.iter_mut().zip(later.omitted_counts) {
             *sum += more;
         }
         for item in later.shown {

@@ -38,10 +38,10 @@ const MAX_SLACK_BYTES: usize = 12_000;
 const MAX_TEAMS_BYTES: usize = 20 * 1_024;
 
 /// Invisible character that keeps the characters around it from being markup, and from being wrapped.
-const JOINER: char = '\u{2060}';
+const WORD_JOINER: char = '\u{2060}';
 
 /// Name of the region of a fleet that has only one.
-const ONLY_REGION: &str = "local";
+const DEFAULT_REGION: &str = "local";
 
 const SEVERITIES: [Severity; 5] = [
     Severity::Critical,
@@ -67,7 +67,7 @@ pub struct Style<'a> {
     /// Region of the gateway. Several often share a channel.
     pub region: &'a str,
     /// Leaves out all texts of senders, since the chat has refused them.
-    pub is_plain: bool,
+    pub omits_sender_text: bool,
 }
 
 /// A link of an Observation, and what a message shows for it.
@@ -87,12 +87,12 @@ impl Entry {
     /// Creates the title, links and detail lines of one Observation in a chat message. The message's budget for
     /// details is split evenly among its `count` Observations.
     fn new(item: &Item, count: usize, style: Style<'_>) -> Self {
-        let observation = item.observation().ok().filter(|_| !style.is_plain);
+        let observation = item.observation().ok().filter(|_| !style.omits_sender_text);
         let spec = observation.map(|observation| observation.spec);
         let title = title(item, spec.as_ref());
         let mut bytes_left = MAX_DETAIL_BYTES / count.max(1);
         let mut lines_left = MAX_DETAIL_LINES / count.max(1);
-        let max_line = bytes_left / 2;
+        let max_line_bytes = bytes_left / 2;
         let mut entry = Self {
             links: spec.as_ref().map(links).unwrap_or_default(),
             lines: Vec::new(),
@@ -105,7 +105,7 @@ impl Entry {
             if is_title || entry.links.iter().any(|link| value == link.url.as_str()) {
                 continue;
             }
-            let line = truncate(&format!("{}: {text}", one_line(name)), max_line);
+            let line = truncate(&format!("{}: {text}", one_line(name)), max_line_bytes);
             if line.len() <= bytes_left && lines_left > 0 {
                 (bytes_left, lines_left) = (bytes_left - line.len(), lines_left - 1);
                 entry.lines.push(line);
@@ -117,9 +117,11 @@ impl Entry {
             entry.lines.push("…".to_owned());
         }
         let time = spec.map(|spec| format!("{} · ", spec.detected_at.0));
-        let region = (style.region != ONLY_REGION).then(|| format!("{} · ", style.region));
+        let region = (style.region != DEFAULT_REGION).then(|| format!("{} · ", style.region));
         let [time, region] = [time, region].map(Option::unwrap_or_default);
-        entry.lines.push(format!("{time}{region}{}", item.title()));
+        entry
+            .lines
+            .push(format!("{time}{region}{}", item.namespaced_name()));
         entry
     }
 }
@@ -130,19 +132,19 @@ fn shrink_to_fit(
     digest: &Digest,
     max_bytes: usize,
     mut style: Style<'_>,
-    message: impl Fn(&[Entry], Option<String>) -> Value,
+    render: impl Fn(&[Entry], Option<String>) -> Value,
 ) -> Value {
     let mut digest = digest.clone();
     loop {
         let count = digest.shown.len();
         let entries = digest.shown.iter();
         let entries: Vec<_> = entries.map(|item| Entry::new(item, count, style)).collect();
-        let json = message(&entries, summarize_omitted(&digest.others));
-        if style.is_plain || json.to_string().len() <= max_bytes {
+        let json = render(&entries, summarize_omitted(&digest.omitted_counts));
+        if style.omits_sender_text || json.to_string().len() <= max_bytes {
             return json;
         }
         let has_omitted = digest.omit_last();
-        style.is_plain = !has_omitted;
+        style.omits_sender_text = !has_omitted;
     }
 }
 
@@ -155,8 +157,9 @@ pub fn slack(digest: &Digest, style: Style<'_>) -> Value {
         for entry in entries {
             let lines = [slice::from_ref(&entry.title), &entry.lines].concat();
             blocks.push(section(lines.join("\n")));
-            let to_markup =
-                |Link { text, url }: &Link| format!("<{}|{}>", link_url(url), without_markup(text));
+            let to_markup = |Link { text, url }: &Link| {
+                format!("<{}|{}>", escape_link_url(url), without_markup(text))
+            };
             let links: Vec<_> = entry.links.iter().map(to_markup).collect();
             texts.push(without_markup(&entry.title));
             texts.extend_from_slice(&links);
@@ -175,7 +178,7 @@ pub fn slack(digest: &Digest, style: Style<'_>) -> Value {
 /// Returns a message for a workflow of Teams: an Adaptive Card that shows texts as they are, line by line.
 #[must_use]
 pub fn teams(digest: &Digest, style: Style<'_>) -> Value {
-    let block = |run: Value, is_first: bool| json!({ "type": "RichTextBlock", "separator": is_first, "inlines": [run] });
+    let block = |run: Value, has_separator: bool| json!({ "type": "RichTextBlock", "separator": has_separator, "inlines": [run] });
     let run = |text: &str| json!({ "type": "TextRun", "text": text });
     shrink_to_fit(digest, MAX_TEAMS_BYTES, style, |entries, omitted| {
         let mut blocks = Vec::new();
@@ -227,7 +230,7 @@ pub fn pager_duty(item: &Item, routing_key: &str, (incident, resolves): (&str, b
         "links": links.collect::<Value>(),
         "payload": {
             "summary": title(item, spec.as_ref()),
-            "source": affected_resource.unwrap_or_else(|| item.title()),
+            "source": affected_resource.unwrap_or_else(|| item.namespaced_name()),
             "severity": severity,
             "timestamp": spec.as_ref().map(|spec| spec.detected_at.0.to_string()),
             "class": item.spec.event_type,
@@ -253,7 +256,7 @@ pub fn title(item: &Item, spec: Option<&ObservationSpec>) -> String {
     let text = texts.find(|text| !text.is_empty());
     let resource = spec.and_then(|spec| spec.resource.as_ref()?.name.as_deref());
     let resource = resource.map(one_line).filter(|name| !name.is_empty());
-    let severity = if item.is_end() {
+    let severity = if item.is_resolved() {
         "ok"
     } else {
         severity_label(item.spec.severity)
@@ -300,9 +303,10 @@ fn links(spec: &ObservationSpec) -> Vec<Link> {
             .strip_prefix("https://")
             .or_else(|| url.strip_prefix("http://"))?;
         let host = rest.split(['/', '?', '#']).next()?;
-        let is_host = |byte: u8| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte);
-        let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"<>|\\".contains(&byte);
-        let is_safe = !host.is_empty() && host.bytes().all(is_host) && url.bytes().all(is_plain);
+        let is_host_byte = |byte: u8| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte);
+        let is_url_byte = |byte: u8| byte.is_ascii_graphic() && !b"<>|\\".contains(&byte);
+        let is_safe =
+            !host.is_empty() && host.bytes().all(is_host_byte) && url.bytes().all(is_url_byte);
         is_safe.then(|| Link {
             text: format!("{} ({host})", truncate(&one_line(name), MAX_LINK_NAME)),
             url: url.to_owned(),
@@ -324,7 +328,7 @@ fn escape_for_slack(text: &str) -> String {
 }
 
 /// Escapes a URL for a Slack link. Some chats convert the link to Markdown, where a parenthesis would end the URL.
-fn link_url(url: &str) -> String {
+fn escape_link_url(url: &str) -> String {
     let url = escape_for_slack(url);
     url.replace('(', "%28").replace(')', "%29")
 }
@@ -332,17 +336,17 @@ fn link_url(url: &str) -> String {
 /// Escapes a text so that neither Slack nor a Markdown chat finds a mention or a link in it. An invisible character
 /// breaks up each sequence that could start one.
 fn without_markup(text: &str) -> String {
-    let marks = ["@", "](", "][", "]:", "://", "www."];
-    marks.iter().fold(escape_for_slack(text), |text, mark| {
+    let triggers = ["@", "](", "][", "]:", "://", "www."];
+    triggers.iter().fold(escape_for_slack(text), |text, mark| {
         let (first, rest) = mark.split_at(1);
-        text.replace(mark, &format!("{first}{JOINER}{rest}"))
+        text.replace(mark, &format!("{first}{WORD_JOINER}{rest}"))
     })
 }
 
 /// Trims a text, and replaces line breaks and other control characters by spaces.
 fn one_line(text: &str) -> String {
-    let plain = |char: char| if char.is_control() { ' ' } else { char };
-    text.trim().chars().map(plain).collect()
+    let replace_control = |char: char| if char.is_control() { ' ' } else { char };
+    text.trim().chars().map(replace_control).collect()
 }
 
 /// Returns how many Observations a message leaves out, by severity; `None` if it shows all.
@@ -418,8 +422,8 @@ mod tests {
     use crate::sample_item;
 
     const STYLE: Style<'_> = Style {
-        region: ONLY_REGION,
-        is_plain: false,
+        region: DEFAULT_REGION,
+        omits_sender_text: false,
     };
 
     fn item(details: &Value) -> Item {
@@ -472,7 +476,7 @@ mod tests {
             "summary": "Full", "left": 3, "runbook": "https://a.test/x?a=1&b=(2)", "text": "a\nb",
         });
         let digest = Digest {
-            others: [0, 2, 0, 0, 7],
+            omitted_counts: [0, 2, 0, 0, 7],
             ..digest(&details, 1)
         };
         let region = "eu";
@@ -550,7 +554,13 @@ mod tests {
     fn plain_message_has_no_sender_text() {
         let details = json!({ "summary": "sender's", "url": "https://a.test" });
         let is_plain = true;
-        let message = slack(&digest(&details, 1), Style { is_plain, ..STYLE });
+        let message = slack(
+            &digest(&details, 1),
+            Style {
+                omits_sender_text: is_plain,
+                ..STYLE
+            },
+        );
         assert_eq!(message["text"], "[high] disk_full");
         let block = &message["blocks"][0];
         assert_eq!(block["text"]["text"], "[high] disk_full\nteam/one");

@@ -16,7 +16,7 @@ mod rules;
 
 pub use digest::{Counts, Digest};
 pub use outbox::{Batching, Outbox, Rejection};
-pub use rules::{Choice, Rules, event};
+pub use rules::{Choice, Rules, event_inputs};
 
 use api::{Observation, observation::Severity};
 use bytes::Bytes;
@@ -66,7 +66,7 @@ impl Item {
     ///
     /// # Errors
     /// The text is no Observation in JSON.
-    pub fn read(body: Bytes) -> serde_json::Result<Self> {
+    pub fn parse(body: Bytes) -> serde_json::Result<Self> {
         let item: Self = serde_json::from_slice(&body)?;
         Ok(Self { body, ..item })
     }
@@ -81,13 +81,13 @@ impl Item {
 
     /// Returns the Observation's namespace and name as `namespace/name`.
     #[must_use]
-    pub fn title(&self) -> String {
+    pub fn namespaced_name(&self) -> String {
         format!("{}/{}", self.metadata.namespace, self.metadata.name)
     }
 
     /// Returns when the Observation was created, in Unix milliseconds.
     #[must_use]
-    pub fn made(&self) -> i64 {
+    pub fn created_millis(&self) -> i64 {
         let created = self.metadata.creation_timestamp;
         created.map_or(0, Timestamp::as_millisecond)
     }
@@ -100,7 +100,7 @@ impl Item {
     }
 
     /// Returns whether the Observation reports that something has ended, such as a resolved alert.
-    const fn is_end(&self) -> bool {
+    const fn is_resolved(&self) -> bool {
         matches!(self.spec.ended, Some(true))
     }
 }
@@ -123,5 +123,5 @@ fn sample_item(changes: serde_json::Value) -> Item {
     for (pointer, value) in changes.as_object().unwrap() {
         *object.pointer_mut(pointer).unwrap() = value.clone();
     }
-    Item::read(object.to_string().into()).unwrap()
+    Item::parse(object.to_string().into()).unwrap()
 }

@@ -13,7 +13,7 @@ use api::{DestinationSpec, duration};
 
 use crate::{
     Digest, Item,
-    answer::{Verdict, wait},
+    answer::{Verdict, retry_delay},
 };
 
 /// Maximum size of the Observations in one message, in bytes. A gateway takes at most 1 MiB.
@@ -33,7 +33,7 @@ pub enum Batching {
     /// For chats: at most one message in this period, which summarizes all Observations since the last message.
     Digest(Duration),
     /// Each Observation in full, up to this many in a message.
-    Each(usize),
+    UpTo(usize),
 }
 
 impl Batching {
@@ -44,7 +44,7 @@ impl Batching {
             Self::Digest(duration::parse(&spec.every).unwrap_or(Duration::from_secs(10)))
         } else {
             let batch = spec.webhook.as_ref().and_then(|webhook| webhook.batch);
-            Self::Each(batch.and_then(|batch| batch.try_into().ok()).unwrap_or(1))
+            Self::UpTo(batch.and_then(|batch| batch.try_into().ok()).unwrap_or(1))
         }
     }
 }
@@ -52,7 +52,7 @@ impl Batching {
 /// An Observation that is skipped, since the receiver has refused it and has accepted the next one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
-    pub title: String,
+    pub observation: String,
     pub answer: String,
 }
 
@@ -78,16 +78,16 @@ pub struct Outbox<P> {
     queue: VecDeque<Entry<P>>,
     queued_bytes: usize,
     /// Content of the next chat message.
-    digest: Digest,
+    next_digest: Digest,
     in_flight: Option<Message<P>>,
     /// An Observation that the receiver refused, and the receiver's answer. If the receiver accepts the next
     /// Observation, this one is skipped. Otherwise the Destination's settings are at fault, and both are sent
     /// again.
-    suspect: Option<(Message<P>, String)>,
+    refused: Option<(Message<P>, String)>,
     /// Number of Observations that are still sent one by one, since the receiver refused them as a batch.
     left_to_send_singly: usize,
     /// Size of the last message, if it failed. The next one has the same Observations, so that the receiver knows it.
-    retry_size: Option<usize>,
+    retry_batch_size: Option<usize>,
     /// Position up to which all is sent, until [`Self::take_progress`] takes it.
     committed: Option<P>,
     /// Earliest time of the next chat message, or of the next batch.
@@ -103,11 +103,11 @@ impl<P: Clone> Outbox<P> {
             batching,
             queue: VecDeque::new(),
             queued_bytes: 0,
-            digest: Digest::default(),
+            next_digest: Digest::default(),
             in_flight: None,
-            suspect: None,
+            refused: None,
             left_to_send_singly: 0,
-            retry_size: None,
+            retry_batch_size: None,
             committed: None,
             not_before: None,
             failures: 0,
@@ -118,10 +118,10 @@ impl<P: Clone> Outbox<P> {
     /// Returns the size of all Observations that are kept in memory, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let suspect = self.suspect.as_ref().map(|(message, _)| message);
-        let messages = self.in_flight.iter().chain(suspect);
-        let sending: usize = messages.map(|message| message.digest.bytes()).sum();
-        self.queued_bytes + self.digest.bytes() + sending
+        let refused = self.refused.as_ref().map(|(message, _)| message);
+        let messages = self.in_flight.iter().chain(refused);
+        let message_bytes: usize = messages.map(|message| message.digest.bytes()).sum();
+        self.queued_bytes + self.next_digest.bytes() + message_bytes
     }
 
     /// Returns whether to read more Observations. `free_bytes` is how much all Destinations may still keep.
@@ -130,10 +130,10 @@ impl<P: Clone> Outbox<P> {
         self.bytes() < free_bytes.min(MAX_QUEUE_BYTES)
     }
 
-    pub fn put(&mut self, item: Item) {
+    pub fn push(&mut self, item: Item) {
         match self.batching {
-            Batching::Digest(_) => self.digest.add(item),
-            Batching::Each(_) => {
+            Batching::Digest(_) => self.next_digest.add(item),
+            Batching::UpTo(_) => {
                 self.queued_bytes += item.body.len();
                 self.queue.push_back(Entry::Item(Box::new(item)));
             }
@@ -163,13 +163,13 @@ impl<P: Clone> Outbox<P> {
     /// Returns whether an Observation is queued, or was refused and awaits a retry. Those in flight don't count.
     #[must_use]
     pub fn has_pending(&self) -> bool {
-        !self.is_empty() || self.suspect.is_some()
+        !self.is_empty() || self.refused.is_some()
     }
 
     /// Returns whether no Observation is queued, neither singly nor in the next chat message. Positions don't count.
     fn is_empty(&self) -> bool {
         let is_item = |entry: &Entry<P>| matches!(entry, Entry::Item(_));
-        self.digest.is_empty() && !self.queue.iter().any(is_item)
+        self.next_digest.is_empty() && !self.queue.iter().any(is_item)
     }
 
     #[must_use]
@@ -180,12 +180,13 @@ impl<P: Clone> Outbox<P> {
     /// Returns whether [`next`](Self::next) would return a message now.
     #[must_use]
     pub fn is_due(&self, now: Instant) -> bool {
-        let is_early = |at: Option<Instant>| at.is_some_and(|at| at > now);
+        let is_future = |at: Option<Instant>| at.is_some_and(|at| at > now);
         // After a refusal, the next Observation skips the backoff: its answer shows whether the receiver refuses all.
-        let is_backing_off = is_early(self.retry_at) && (self.suspect.is_none() || self.is_empty());
+        let is_backing_off =
+            is_future(self.retry_at) && (self.refused.is_none() || self.is_empty());
         self.has_pending()
             && self.in_flight.is_none()
-            && !is_early(self.not_before)
+            && !is_future(self.not_before)
             && !is_backing_off
     }
 
@@ -196,17 +197,19 @@ impl<P: Clone> Outbox<P> {
         }
         // A refused Observation is retried if no other one is queued.
         if self.is_empty()
-            && let Some((message, _)) = self.suspect.take()
+            && let Some((message, _)) = self.refused.take()
         {
-            self.put_back(message);
+            self.requeue(message);
         }
         let message = match self.batching {
             Batching::Digest(_) => Message {
-                digest: mem::take(&mut self.digest),
+                digest: mem::take(&mut self.next_digest),
                 position: self.take_last_position(),
             },
-            Batching::Each(_) if self.left_to_send_singly > 0 => self.take_message(1),
-            Batching::Each(max_items) => self.take_message(self.retry_size.unwrap_or(max_items)),
+            Batching::UpTo(_) if self.left_to_send_singly > 0 => self.take_message(1),
+            Batching::UpTo(max_items) => {
+                self.take_message(self.retry_batch_size.unwrap_or(max_items))
+            }
         };
         let digest = message.digest.clone();
         self.in_flight = Some(message);
@@ -226,38 +229,41 @@ impl<P: Clone> Outbox<P> {
     ) -> Option<Rejection> {
         let message = self.in_flight.take()?;
         match (verdict, self.batching) {
-            (Verdict::Taken, batching) => {
-                (self.failures, self.retry_at, self.retry_size) = (0, None, None);
+            (Verdict::Accepted, batching) => {
+                (self.failures, self.retry_at, self.retry_batch_size) = (0, None, None);
                 let count = message.digest.shown.len();
                 self.not_before = match batching {
-                    Batching::Digest(every) => Some(now + every),
-                    Batching::Each(max_items) => {
+                    Batching::Digest(interval) => Some(now + interval),
+                    Batching::UpTo(max_items) => {
                         (count < max_items && self.left_to_send_singly == 0).then(|| now + LINGER)
                     }
                 };
                 self.left_to_send_singly = self.left_to_send_singly.saturating_sub(count);
-                let suspect = self.suspect.take();
-                let suspect_position = suspect.as_ref().and_then(|(it, _)| it.position.clone());
-                let position = message.position.or(suspect_position);
+                let set_aside = self.refused.take();
+                let refused_position = set_aside.as_ref().and_then(|(it, _)| it.position.clone());
+                let position = message.position.or(refused_position);
                 self.committed = position.or_else(|| self.committed.take());
                 self.commit_if_idle();
-                let (refused, answer) = suspect?;
-                let title = refused.digest.shown.first()?.title();
-                return Some(Rejection { title, answer });
+                let (refused, answer) = set_aside?;
+                let title = refused.digest.shown.first()?.namespaced_name();
+                return Some(Rejection {
+                    observation: title,
+                    answer,
+                });
             }
-            (Verdict::Refused, Batching::Each(_)) if message.digest.shown.len() > 1 => {
+            (Verdict::Refused, Batching::UpTo(_)) if message.digest.shown.len() > 1 => {
                 self.left_to_send_singly = message.digest.shown.len();
-                self.put_back(message);
+                self.requeue(message);
             }
-            (Verdict::Refused, Batching::Each(_)) if self.suspect.is_none() => {
-                self.suspect = Some((message, answer.to_owned()));
+            (Verdict::Refused, Batching::UpTo(_)) if self.refused.is_none() => {
+                self.refused = Some((message, answer.to_owned()));
                 self.back_off(now, retry_after);
             }
             (Verdict::Refused | Verdict::Failed, _) => {
-                self.retry_size = Some(message.digest.shown.len());
-                self.put_back(message);
-                if let Some((suspect, _)) = self.suspect.take() {
-                    self.put_back(suspect);
+                self.retry_batch_size = Some(message.digest.shown.len());
+                self.requeue(message);
+                if let Some((set_aside, _)) = self.refused.take() {
+                    self.requeue(set_aside);
                 }
                 self.back_off(now, retry_after);
             }
@@ -267,7 +273,7 @@ impl<P: Clone> Outbox<P> {
 
     fn back_off(&mut self, now: Instant, retry_after: Option<Duration>) {
         self.failures = self.failures.saturating_add(1);
-        self.retry_at = Some(now + wait(self.failures, retry_after));
+        self.retry_at = Some(now + retry_delay(self.failures, retry_after));
     }
 
     /// Takes up to `max_items` Observations from the queue, with the last position that they reach.
@@ -293,13 +299,13 @@ impl<P: Clone> Outbox<P> {
     }
 
     /// Returns a message that wasn't accepted to the front of the queue, or merges it into the next chat message.
-    fn put_back(&mut self, message: Message<P>) {
+    fn requeue(&mut self, message: Message<P>) {
         if let Some(position) = message.position {
             self.queue.push_front(Entry::Position(position));
         }
         if matches!(self.batching, Batching::Digest(_)) {
-            let later = mem::replace(&mut self.digest, message.digest);
-            self.digest.merge(later);
+            let later = mem::replace(&mut self.next_digest, message.digest);
+            self.next_digest.merge(later);
             return;
         }
         self.queued_bytes += message.digest.bytes();
@@ -322,7 +328,7 @@ impl<P: Clone> Outbox<P> {
     fn commit_if_idle(&mut self) {
         if self.is_empty()
             && self.in_flight.is_none()
-            && self.suspect.is_none()
+            && self.refused.is_none()
             && let Some(position) = self.take_last_position()
         {
             self.committed = Some(position);

@@ -30,7 +30,7 @@ pub enum Choice {
 pub struct Rules {
     min_severity: Severity,
     when: Option<Program>,
-    key: Option<Program>,
+    key_expression: Option<Program>,
     resolve_if: Option<Program>,
     body: Option<Program>,
 }
@@ -54,7 +54,7 @@ impl Rules {
         Ok(Self {
             min_severity: spec.min_severity,
             when: compile("when", spec.when.as_ref())?,
-            key: compile("pagerDuty.key", key)?,
+            key_expression: compile("pagerDuty.key", key)?,
             resolve_if: compile("pagerDuty.resolveIf", resolve_if)?,
             body: compile("webhook.body", body)?,
         })
@@ -65,11 +65,11 @@ impl Rules {
     #[must_use]
     pub fn choose(&self, item: &Item) -> (Choice, Option<String>) {
         // Severities sort from the most severe to the least.
-        let is_severe = item.spec.severity <= self.min_severity;
-        if !is_severe && (self.resolve_if.is_none() || !self.resolves(item)) {
+        let is_severe_enough = item.spec.severity <= self.min_severity;
+        if !is_severe_enough && (self.resolve_if.is_none() || !self.resolves(item)) {
             return (Choice::Skip, None);
         }
-        let mut mistake = None;
+        let mut cel_error = None;
         if let Some(when) = &self.when {
             let why = match evaluate(when, item) {
                 Ok(Value::Bool(false)) => return (Choice::Skip, None),
@@ -80,8 +80,8 @@ impl Rules {
                 )),
                 Err(why) => Some(why),
             };
-            let title = item.title();
-            mistake = why.map(|why| format!("`when` failed for {title}, which is sent: {why}"));
+            let title = item.namespaced_name();
+            cel_error = why.map(|why| format!("`when` failed for {title}, which is sent: {why}"));
         }
         let reason = if item.body.len() > MAX_ITEM_BYTES {
             "it is larger than a gateway takes".to_owned()
@@ -90,15 +90,15 @@ impl Rules {
                 "its event has come through {MAX_HOPS} Destinations: one of them sends to an Ingestor whose Observations it gets"
             )
         } else if let Some(Err(why)) = self.body(item) {
-            let title = item.title();
-            mistake = Some(format!(
+            let title = item.namespaced_name();
+            cel_error = Some(format!(
                 "`webhook.body` failed for {title}, which is skipped: {why}"
             ));
             why
         } else {
-            return (Choice::Send, mistake);
+            return (Choice::Send, cel_error);
         };
-        (Choice::Refuse(reason), mistake)
+        (Choice::Refuse(reason), cel_error)
     }
 
     /// Returns the body of the request that sends an Observation, if the Destination has an expression for it.
@@ -118,26 +118,26 @@ impl Rules {
     pub fn resolves(&self, item: &Item) -> bool {
         match &self.resolve_if {
             Some(resolve_if) => matches!(evaluate(resolve_if, item), Ok(Value::Bool(true))),
-            None => item.is_end(),
+            None => item.is_resolved(),
         }
     }
 
     /// Returns the key of an Observation's PagerDuty incident: the result of `pagerDuty.key`, or else a default.
     #[must_use]
-    pub fn incident(&self, item: &Item) -> String {
-        let key = self.key.as_ref();
+    pub fn incident_key(&self, item: &Item) -> String {
+        let key = self.key_expression.as_ref();
         let value = key.and_then(|key| evaluate(key, item).ok());
-        let key_text = value.and_then(|value| cel::plain(&value));
+        let key_text = value.and_then(|value| cel::scalar_text(&value));
         key_text.filter(|name| !name.is_empty()).unwrap_or_else(|| {
             let Ok(Observation { spec, .. }) = item.observation() else {
-                return item.title();
+                return item.namespaced_name();
             };
             let resource = serde_json::to_string(&spec.resource).unwrap_or_default();
             let has_name = spec.resource.as_ref().is_some_and(|it| it.name.is_some());
             // An alert and its resolution mostly differ in their event types, so the key leaves the type out. Without
             // a named resource the type stays, or all alerts of the source would be one incident.
-            let has_end = self.resolve_if.is_some() || item.spec.ended.is_some();
-            if has_end && has_name {
+            let can_resolve = self.resolve_if.is_some() || item.spec.ended.is_some();
+            if can_resolve && has_name {
                 format!("{}/{resource}", spec.source)
             } else {
                 format!("{}/{}/{resource}", spec.source, spec.event_type)
@@ -149,13 +149,13 @@ impl Rules {
 fn evaluate(program: &Program, item: &Item) -> Result<Value, String> {
     let observation = item.observation();
     let observation = observation.map_err(|error| format!("it can't be read: {error}"))?;
-    let value = program.evaluate(&event(&observation.spec), &mut Budget::default());
+    let value = program.evaluate(&event_inputs(&observation.spec), &mut Budget::default());
     value.map_err(|fault| fault.to_string())
 }
 
 /// Returns the CEL variable `event` of an Observation, with the same fields as in an Ingestor's filters.
 #[must_use]
-pub fn event(spec: &ObservationSpec) -> Inputs {
+pub fn event_inputs(spec: &ObservationSpec) -> Inputs {
     let json = serde_json::to_value(spec).unwrap_or_default();
     let fields = json.as_object().into_iter().flatten();
     let fields = fields.filter_map(|(name, value)| {
@@ -204,10 +204,10 @@ mod tests {
         let minor = observation("high", "alert_firing");
         assert_eq!(rules.choose(&minor), (Choice::Skip, None));
         assert!(!rules.resolves(&firing) && rules.resolves(&resolved));
-        assert_eq!(rules.incident(&firing), "Down/10.0.0.7:9100");
-        assert_eq!(rules.incident(&resolved), "Down/10.0.0.7:9100");
+        assert_eq!(rules.incident_key(&firing), "Down/10.0.0.7:9100");
+        assert_eq!(rules.incident_key(&resolved), "Down/10.0.0.7:9100");
         let details = json!({ "/spec/details": { "fingerprint": "f1" } });
-        assert_eq!(rules.incident(&sample_item(details)), "f1");
+        assert_eq!(rules.incident_key(&sample_item(details)), "f1");
     }
 
     #[test]
@@ -217,7 +217,7 @@ mod tests {
             let incident = |event_type| {
                 let name = has_resource.then_some("shop");
                 let changes = json!({ "/spec/resource/name": name, "/spec/eventType": event_type });
-                rules.incident(&sample_item(changes))
+                rules.incident_key(&sample_item(changes))
             };
             incident("alert_firing") == incident("alert_resolved")
         };
@@ -259,7 +259,7 @@ mod tests {
         };
         let (begins, ends) = (alert("critical", false), alert("critical", true));
         assert_eq!([&begins, &ends].map(|it| rules.resolves(it)), [false, true]);
-        assert_eq!(rules.incident(&begins), rules.incident(&ends));
+        assert_eq!(rules.incident_key(&begins), rules.incident_key(&ends));
         assert_eq!(rules.choose(&ends), (Choice::Send, None));
         assert_eq!(rules.choose(&alert("high", true)), (Choice::Skip, None));
     }

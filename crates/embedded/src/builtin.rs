@@ -44,7 +44,7 @@ const BUILT_IN_KINDS: [BuiltInKind; 12] = [
 ];
 
 pub(super) fn kinds() -> Vec<Kind> {
-    BUILT_IN_KINDS.iter().map(BuiltInKind::kind).collect()
+    BUILT_IN_KINDS.iter().map(BuiltInKind::to_kind).collect()
 }
 
 /// Returns the `OpenAPI` schema of a built-in kind, with the descriptions that `kubectl explain`
@@ -72,7 +72,7 @@ impl BuiltInKind {
     }
 
     /// Builds the full description of this kind, from which the API serves it.
-    fn kind(&self) -> Kind {
+    fn to_kind(&self) -> Kind {
         let has_status = matches!(self.built_in, BuiltIn::Namespace | BuiltIn::Definition);
         let is_cluster_scoped = matches!(
             self.built_in,
@@ -82,7 +82,7 @@ impl BuiltInKind {
                 | BuiltIn::ClusterRoleBinding
         );
         // The store keeps objects under this name. Events of the core group and of `events.k8s.io` share one name.
-        let resource = if self.built_in == BuiltIn::Event || self.group.is_empty() {
+        let storage_name = if self.built_in == BuiltIn::Event || self.group.is_empty() {
             self.plural.to_owned()
         } else {
             format!("{}.{}", self.plural, self.group)
@@ -103,7 +103,7 @@ impl BuiltInKind {
             namespaced: !is_cluster_scoped,
             status: has_status,
             storage_version: "v1".to_owned(),
-            shelf: resource.into(),
+            shelf: storage_name.into(),
             schema: Schema::parse_generated(&(self.raw_schema)()),
             traits: Traits::BuiltIn(self.built_in),
             columns: columns(self.built_in),
@@ -243,7 +243,7 @@ fn reference_column(name: &str, path: &str) -> Column {
 /// Returns the columns of `kubectl get events`, for both kinds of Event. The field paths are those of the core
 /// group, in whose form Events are stored.
 fn event_columns() -> Vec<Column> {
-    let since = |name: &str, paths: &[&str]| {
+    let age_since = |name: &str, paths: &[&str]| {
         let paths = paths
             .iter()
             .map(|path| JsonPath::from_fields(path))
@@ -257,13 +257,13 @@ fn event_columns() -> Vec<Column> {
         ".firstTimestamp",
     ];
     vec![
-        since("Last Seen", &last_seen),
+        age_since("Last Seen", &last_seen),
         path_column("Type", ".type"),
         path_column("Reason", ".reason"),
         reference_column("Object", ".involvedObject"),
         wide_only(path_column("Source", ".source.component")),
         path_column("Message", ".message"),
-        wide_only(since("First Seen", &[".firstTimestamp", ".eventTime"])),
+        wide_only(age_since("First Seen", &[".firstTimestamp", ".eventTime"])),
         wide_only(path_column("Count", ".count")),
         wide_only(name_column()),
     ]

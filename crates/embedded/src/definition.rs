@@ -72,7 +72,7 @@ pub(super) fn warnings(definition: &Value) -> Vec<String> {
         "uuid4",
         "uuid5",
     ];
-    let mut unknown = BTreeSet::new();
+    let mut unknown_formats = BTreeSet::new();
     let mut unvisited = vec![definition.field("spec").field("versions")];
     while let Some(node) = unvisited.pop() {
         match node {
@@ -80,7 +80,7 @@ pub(super) fn warnings(definition: &Value) -> Vec<String> {
                 let format = node.text("format");
                 let normalized = format.replace('-', "");
                 if !normalized.is_empty() && !KNOWN_FORMATS.contains(&normalized.as_str()) {
-                    unknown.insert(format);
+                    unknown_formats.insert(format);
                 }
                 for (name, child) in fields {
                     // A column's format is a hint for printers, not one to check.
@@ -93,7 +93,7 @@ pub(super) fn warnings(definition: &Value) -> Vec<String> {
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
         }
     }
-    unknown
+    unknown_formats
         .into_iter()
         .map(|format| format!("unrecognized format {format:?}"))
         .collect()
@@ -190,7 +190,7 @@ fn check_names(definition: &Value) -> Vec<FieldError> {
         let why = "should be a domain with at least one dot";
         errors.push(FieldError::invalid_text("spec.group", group, why));
     }
-    errors.extend(check_approval(definition, group));
+    errors.extend(check_approval_annotation(definition, group));
     if !matches!(scope, "" | "Namespaced" | "Cluster") {
         let allowed = ["Cluster".to_owned(), "Namespaced".to_owned()];
         let error = FieldError::not_supported("spec.scope", &json!(scope), &allowed);
@@ -201,7 +201,7 @@ fn check_names(definition: &Value) -> Vec<FieldError> {
 
 /// Refuses a CRD in an API group of Kubernetes itself if the approval annotation is missing. Such a group may have
 /// been chosen by mistake.
-fn check_approval(definition: &Value, group: &str) -> Option<FieldError> {
+fn check_approval_annotation(definition: &Value, group: &str) -> Option<FieldError> {
     let is_protected = ["k8s.io", "kubernetes.io"]
         .iter()
         .any(|domain| group == *domain || group.ends_with(&format!(".{domain}")));
@@ -284,15 +284,15 @@ fn version_schema(spec: &Value, version: &Value, path: &str) -> Result<Schema, V
     } else {
         format!("{path}.schema.openAPIV3Schema")
     };
-    let raw = version
+    let raw_schema = version
         .pointer("/schema/openAPIV3Schema")
         .ok_or_else(|| vec![FieldError::required(path.as_str(), "schemas are required")])?;
-    if raw.text("type") != "object" {
-        let type_ = raw.get("type").cloned().unwrap_or_else(|| json!(""));
+    if raw_schema.text("type") != "object" {
+        let type_ = raw_schema.get("type").cloned().unwrap_or_else(|| json!(""));
         let (path, why) = (format!("{path}.type"), "must be object at the root");
         return Err(vec![FieldError::invalid(path, &type_, why)]);
     }
-    Schema::parse(raw, &path)
+    Schema::parse(raw_schema, &path)
 }
 
 /// Reads the columns that `kubectl get` shows for one version of a CRD.

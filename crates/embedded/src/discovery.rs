@@ -45,7 +45,7 @@ pub(super) fn document(registry: &Registry, request: &Discovery) -> Result<Value
         }
         Discovery::Group(name) => {
             let versions = versions_by_group(registry).remove(name.as_str());
-            let mut document = group_document(name, &versions.ok_or_else(Refusal::no_page)?);
+            let mut document = group_document(name, &versions.ok_or_else(Refusal::unknown_path)?);
             document.set("kind", "APIGroup");
             document.set("apiVersion", "v1");
             Ok(document)
@@ -138,7 +138,7 @@ fn resource_list(registry: &Registry, group: &str, version: &str) -> Result<Valu
         }
     }
     if resources.is_empty() {
-        return Err(Refusal::no_page());
+        return Err(Refusal::unknown_path());
     }
     let group_version = if group.is_empty() {
         version.to_owned()
@@ -154,8 +154,8 @@ fn resource_list(registry: &Registry, group: &str, version: &str) -> Result<Valu
 }
 
 /// Builds the aggregated discovery document: of the core group (`/api`), or of all named groups (`/apis`).
-fn aggregated_document(registry: &Registry, core: bool) -> Value {
-    let groups = if core {
+fn aggregated_document(registry: &Registry, is_core_group: bool) -> Value {
+    let groups = if is_core_group {
         BTreeMap::from([("", vec!["v1"])])
     } else {
         versions_by_group(registry)

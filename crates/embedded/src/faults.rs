@@ -75,8 +75,8 @@ pub enum Fault {
 }
 
 #[derive(Debug)]
-struct Plan {
-    on: On,
+struct PlannedFault {
+    filter: On,
     fault: Fault,
     remaining: usize,
 }
@@ -84,7 +84,7 @@ struct Plan {
 /// Makes chosen API requests fail, for tests. Clones share the list of planned failures.
 #[derive(Clone, Debug, Default)]
 pub struct Faults {
-    plans: Arc<Mutex<Vec<Plan>>>,
+    plans: Arc<Mutex<Vec<PlannedFault>>>,
     plan_count: Arc<AtomicUsize>,
 }
 
@@ -128,8 +128,8 @@ impl Faults {
             return;
         }
         let mut plans = self.plans.lock();
-        plans.push(Plan {
-            on,
+        plans.push(PlannedFault {
+            filter: on,
             fault,
             remaining: count,
         });
@@ -158,7 +158,7 @@ impl Faults {
         let mut plans = self.plans.lock();
         let matched = plans
             .iter_mut()
-            .find(|plan| plan.on.matches(verb, resource, name))?;
+            .find(|plan| plan.filter.matches(verb, resource, name))?;
         matched.remaining = matched.remaining.saturating_sub(1);
         let fault = matched.fault;
         plans.retain(|plan| plan.remaining > 0);

@@ -71,7 +71,10 @@ impl Step {
                     Ok(from_end @ ..0) => items.len().checked_add_signed(from_end),
                     _ => usize::try_from(*index).ok(),
                 };
-                position.and_then(|at| items.get(at)).into_iter().collect()
+                position
+                    .and_then(|index_from_start| items.get(index_from_start))
+                    .into_iter()
+                    .collect()
             }
             Self::All => match value {
                 Value::Array(list) => list.iter().collect(),
@@ -96,8 +99,8 @@ fn parse_steps(text: &str) -> Result<Vec<Step>, &'static str> {
     let mut steps = Vec::new();
     let mut rest = text;
     while !rest.is_empty() {
-        if let Some(opened) = rest.strip_prefix('[') {
-            let (inside, tail) = split_bracket(opened)?;
+        if let Some(after_bracket) = rest.strip_prefix('[') {
+            let (inside, tail) = split_bracket(after_bracket)?;
             steps.push(parse_bracketed(inside)?);
             rest = tail;
             continue;
@@ -119,10 +122,10 @@ fn parse_steps(text: &str) -> Result<Vec<Step>, &'static str> {
 fn split_field(text: &str) -> (String, &str) {
     let mut name = String::new();
     let mut chars = text.char_indices();
-    while let Some((at, char)) = chars.next() {
+    while let Some((offset, char)) = chars.next() {
         match char {
             '\\' => name.extend(chars.next().map(|(_, escaped)| escaped)),
-            '.' | '[' => return (name, text.get(at..).unwrap_or_default()),
+            '.' | '[' => return (name, text.get(offset..).unwrap_or_default()),
             other => name.push(other),
         }
     }
@@ -134,14 +137,14 @@ fn split_field(text: &str) -> (String, &str) {
 fn split_bracket(text: &str) -> Result<(&str, &str), &'static str> {
     let mut quote = None;
     let mut depth = 0_u32;
-    for (at, char) in text.char_indices() {
+    for (offset, char) in text.char_indices() {
         match (quote, char) {
             (Some(open), char) if char == open => quote = None,
             (None, '\'' | '"') => quote = Some(char),
             (None, '[') => depth = depth.saturating_add(1),
             (None, ']') if depth > 0 => depth -= 1,
             (None, ']') => {
-                let parts = text.get(..at).zip(text.get(at + 1..));
+                let parts = text.get(..offset).zip(text.get(offset + 1..));
                 return parts.ok_or("a broken bracket");
             }
             (Some(_) | None, _) => {}

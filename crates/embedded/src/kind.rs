@@ -121,7 +121,7 @@ pub(super) enum ColumnSource {
 impl Kind {
     /// Returns `plural.group`, as error messages name the resource.
     #[must_use]
-    pub fn qualified(&self) -> String {
+    pub fn qualified_resource(&self) -> String {
         self.with_group(&self.plural)
     }
 
@@ -185,5 +185,13 @@ impl Kind {
             Some(namespace) => format!("{namespace}/{name}").into(),
             None => name.into(),
         }
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Kind {
+    pub fn qualified(&self) -> String {
+        self.qualified_resource()
     }
 }

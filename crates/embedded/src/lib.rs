@@ -55,7 +55,7 @@ pub use self::{
 };
 use self::{
     service::{Api, Entropy},
-    store::{At, Limits, Store},
+    store::{Limits, RequestContext, Store},
 };
 use base::{disk::write_private, tasks::Tasks, time::Clock};
 
@@ -131,8 +131,8 @@ impl Server {
         let api = match &options.data_dir {
             Some(folder) => {
                 let mut store = Store::new(Limits::default());
-                let opened = log::LogFile::open(folder, &mut store)?;
-                start_with_log(store, opened, options.clock, tasks)?
+                let log_and_revision = log::LogFile::open(folder, &mut store)?;
+                start_with_log(store, log_and_revision, options.clock, tasks)?
             }
             None => Self::in_memory(options.clock, tasks).api,
         };
@@ -183,8 +183,8 @@ impl Server {
     }
 }
 
-fn request_time(clock: &dyn Clock) -> At {
-    At {
+fn request_context(clock: &dyn Clock) -> RequestContext {
+    RequestContext {
         now: clock.now(),
         entropy: rand::random(),
     }
@@ -193,10 +193,10 @@ fn request_time(clock: &dyn Clock) -> At {
 /// Starts an API server with a new object store, which has no history and is never written to disk.
 fn start_in_memory(clock: Arc<dyn Clock>, entropy: Entropy, tasks: &Tasks) -> Handle {
     let mut store = Store::new(Limits::default());
-    store.prepare(&request_time(&*clock));
+    store.create_default_namespaces(&request_context(&*clock));
     // There is no disk to write these changes to.
     drop(store.take_changes());
-    store.opened(&request_time(&*clock), store.revision());
+    store.finish_restore(&request_context(&*clock), store.revision());
     Handle {
         api: Api::new(store, clock, entropy, None, tasks.token()),
         endpoint: None,
@@ -211,8 +211,8 @@ fn start_with_log(
     clock: Arc<dyn Clock>,
     tasks: &Tasks,
 ) -> Result<Arc<Api>, Error> {
-    store.opened(&request_time(&*clock), revision);
-    store.prepare(&request_time(&*clock));
+    store.finish_restore(&request_context(&*clock), revision);
+    store.create_default_namespaces(&request_context(&*clock));
     let changes = store.take_changes();
     if !changes.is_empty() {
         log_file.write(&changes)?;

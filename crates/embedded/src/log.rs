@@ -25,7 +25,7 @@ use parking_lot::{Condvar, Mutex};
 use tokio_util::sync::CancellationToken;
 
 pub use self::error::Error;
-use self::record::{MARK_LENGTH, encode, header, mark, replay};
+use self::record::{SYNC_MARKER_LEN, encode, header, replay, sync_marker};
 use super::{
     service::Api,
     store::{ObjectChange, Store, Wakeup},
@@ -49,7 +49,7 @@ const MAX_PENDING: usize = 64 * 1024 * 1024;
 #[derive(Debug, Default)]
 pub(super) struct Log {
     pending: Mutex<Pending>,
-    wake: Condvar,
+    writer_wakeup: Condvar,
     /// Cancelled once the file can't be written any more.
     pub(super) broken: CancellationToken,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -176,7 +176,7 @@ impl LogFile {
 
     /// Writes changes of objects to disk and syncs them. Only used before the writing thread runs.
     pub(super) fn write(&mut self, changes: &[ObjectChange]) -> Result<(), Error> {
-        let mut buffer = vec![0; MARK_LENGTH];
+        let mut buffer = vec![0; SYNC_MARKER_LEN];
         for change in changes {
             encode(&mut buffer, change);
         }
@@ -187,8 +187,8 @@ impl LogFile {
     /// Writes a batch of encoded changes to the end of the file and syncs it to disk. The first bytes of `buffer` are
     /// reserved for a sync marker, which records that the file was durable up to its previous size.
     fn append(&mut self, buffer: &mut [u8]) -> io::Result<()> {
-        if let Some(room) = buffer.first_chunk_mut() {
-            *room = mark(self.size);
+        if let Some(marker_slot) = buffer.first_chunk_mut() {
+            *marker_slot = sync_marker(self.size);
         }
         self.file.write_at(self.size, buffer)?;
         #[cfg(feature = "testing")]
@@ -213,7 +213,11 @@ impl LogFile {
     /// # Errors
     /// The directory can't be synced, so it is unknown which of the two files a
     /// power cut would leave.
-    fn rewrite(&mut self, revision: u64, objects: &[ObjectChange]) -> io::Result<bool> {
+    fn replace_with_snapshot(
+        &mut self,
+        revision: u64,
+        objects: &[ObjectChange],
+    ) -> io::Result<bool> {
         let replace = || -> io::Result<_> {
             let new_file = self.write_snapshot(revision, objects)?;
             self.disk.rename(NEXT_FILE_NAME, FILE_NAME)?;
@@ -253,8 +257,8 @@ impl LogFile {
         }
         // A sync marker declares everything before it durable. That holds here, because the file is synced before
         // it replaces the old one.
-        let end = mark(size + byte_count(&buffer));
-        buffer.extend_from_slice(&end);
+        let end_marker = sync_marker(size + byte_count(&buffer));
+        buffer.extend_from_slice(&end_marker);
         file.write_at(size, &buffer)?;
         size += byte_count(&buffer);
         #[cfg(feature = "testing")]
@@ -298,7 +302,7 @@ impl Log {
             return Err(STOPPING.into());
         }
         if !changes.is_empty() && pending.buffer.is_empty() {
-            pending.buffer.resize(MARK_LENGTH, 0);
+            pending.buffer.resize(SYNC_MARKER_LEN, 0);
         }
         for change in changes {
             encode(&mut pending.buffer, change);
@@ -307,13 +311,13 @@ impl Log {
         }
         drop(pending);
         if !changes.is_empty() {
-            self.wake.notify_one();
+            self.writer_wakeup.notify_one();
         }
         Ok(())
     }
 
     /// Returns whether so many bytes wait to be written to disk that further requests must be refused.
-    pub(super) fn is_behind(&self) -> bool {
+    pub(super) fn is_queue_full(&self) -> bool {
         self.pending.lock().buffer.len() > MAX_PENDING
     }
 
@@ -325,7 +329,7 @@ impl Log {
     /// Writes the queued changes to the object log, and ends the thread that writes it.
     pub(super) fn close(&self) {
         self.pending.lock().is_closed = true;
-        self.wake.notify_one();
+        self.writer_wakeup.notify_one();
         let thread = self.thread.lock().take();
         if let Some(thread) = thread
             && thread.join().is_err()
@@ -340,8 +344,9 @@ impl Log {
     /// Writes each batch of queued changes to disk, shows it to clients, and compacts the file when it has grown.
     fn write_until_closed(&self, mut file: LogFile, api: &Weak<Api>) {
         let min_size = file.settings.compact_from;
-        let compaction_size = |live: u64| min_size.max(live.saturating_mul(COMPACT_FACTOR));
-        let mut compact_at = compaction_size(file.size);
+        let compaction_size =
+            |live_bytes: u64| min_size.max(live_bytes.saturating_mul(COMPACT_FACTOR));
+        let mut compaction_threshold = compaction_size(file.size);
         while let Some((mut buffer, revision, wakeups)) = self.take_batch() {
             #[cfg(feature = "testing")]
             if file.has_mistake(Mistake::ShowEarly)
@@ -353,11 +358,11 @@ impl Log {
                 if let Some(api) = api.upgrade() {
                     api.publish(revision, &wakeups);
                 }
-                if file.size > compact_at {
+                if file.size > compaction_threshold {
                     let is_compacted = self.compact(&mut file, api)?;
                     // After a failure wait until the file has grown, rather than trying
                     // again with every write.
-                    compact_at = if is_compacted {
+                    compaction_threshold = if is_compacted {
                         compaction_size(file.size)
                     } else {
                         file.size.saturating_add(min_size)
@@ -392,7 +397,7 @@ impl Log {
             if pending.is_closed {
                 return None;
             }
-            self.wake.wait(&mut pending);
+            self.writer_wakeup.wait(&mut pending);
         }
     }
 
@@ -407,7 +412,7 @@ impl Log {
             let queued = std::mem::take(&mut pending.buffer);
             (queued, std::mem::take(&mut pending.wakeups))
         });
-        let is_compacted = file.rewrite(revision, &objects)?;
+        let is_compacted = file.replace_with_snapshot(revision, &objects)?;
         if !is_compacted && !queued.is_empty() {
             file.append(&mut queued)?;
         }

@@ -78,11 +78,11 @@ pub(super) fn normalize(kind: &Kind, object: &mut Value) -> Result<Vec<String>, 
     let Some(Value::Object(metadata)) = object.field_or_insert("metadata") else {
         return Err(Refusal::bad_request("metadata must be an object"));
     };
-    let mut unknown = Vec::new();
+    let mut unknown_paths = Vec::new();
     metadata.retain(|name, _| {
         let is_known = KNOWN_FIELDS.contains(&name.as_str());
         if !is_known {
-            unknown.push(format!("metadata.{name}"));
+            unknown_paths.push(format!("metadata.{name}"));
         }
         is_known
     });
@@ -115,7 +115,7 @@ pub(super) fn normalize(kind: &Kind, object: &mut Value) -> Result<Vec<String>, 
             return Err(Refusal::undecodable(kind, &why));
         }
     }
-    Ok(unknown)
+    Ok(unknown_paths)
 }
 
 /// Returns the validation errors of an object's metadata. `old` is the object that an update replaces.
@@ -125,7 +125,7 @@ pub(super) fn check(kind: &Kind, object: &Value, old: Option<&Value>) -> Vec<Fie
     if name.is_empty() {
         let detail = "name or generateName is required";
         errors.push(FieldError::required("metadata.name", detail));
-    } else if let Some(why) = check_name(kind, name) {
+    } else if let Some(why) = name_error(kind, name) {
         errors.push(FieldError::invalid_text("metadata.name", name, why));
     }
     check_labels_and_annotations(object.field("metadata"), &mut errors);
@@ -137,13 +137,16 @@ pub(super) fn check(kind: &Kind, object: &Value, old: Option<&Value>) -> Vec<Fie
 /// Checks the names of an object's finalizers, and that it gets no new ones while it is being deleted.
 fn check_finalizers(object: &Value, old: Option<&Value>, errors: &mut Vec<FieldError>) {
     let path = "metadata.finalizers";
-    let frozen = old.filter(|old| is_terminating(old)).map(finalizers);
+    let finalizers_at_deletion = old.filter(|old| is_terminating(old)).map(finalizers);
     let mut added = Vec::new();
     for finalizer in finalizers(object) {
         for why in names::qualified_name_errors(&finalizer) {
             errors.push(FieldError::invalid_text(path, &finalizer, why));
         }
-        if frozen.as_ref().is_some_and(|old| !old.contains(&finalizer)) {
+        if finalizers_at_deletion
+            .as_ref()
+            .is_some_and(|old| !old.contains(&finalizer))
+        {
             added.push(format!("{finalizer:?}"));
         }
     }
@@ -156,7 +159,7 @@ fn check_finalizers(object: &Value, old: Option<&Value>, errors: &mut Vec<FieldE
     }
 }
 
-fn check_name(kind: &Kind, name: &str) -> Option<String> {
+fn name_error(kind: &Kind, name: &str) -> Option<String> {
     match kind.traits {
         Traits::BuiltIn(BuiltIn::Namespace) => names::dns_label_error(name),
         Traits::BuiltIn(

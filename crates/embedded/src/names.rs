@@ -4,18 +4,18 @@ const INVALID_DNS_LABEL: &str = "a lowercase RFC 1123 label must consist of lowe
 const INVALID_SUBDOMAIN: &str = "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric character (e.g. 'example.com', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')";
 const INVALID_NAME_PART: &str = "name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')";
 const INVALID_LABEL_VALUE: &str = "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character (e.g. 'MyValue',  or 'my_value',  or '12345', regex used for validation is '(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?')";
-const DATA_KEY: &str = "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')";
+const INVALID_DATA_KEY: &str = "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')";
 
 /// Returns what is wrong with a DNS label, or `None` if it is valid.
 #[must_use]
 pub(super) fn dns_label_error(name: &str) -> Option<String> {
-    too_long(name, 63).or_else(|| (!is_dns_label(name)).then(|| INVALID_DNS_LABEL.to_owned()))
+    length_error(name, 63).or_else(|| (!is_dns_label(name)).then(|| INVALID_DNS_LABEL.to_owned()))
 }
 
 /// Returns what is wrong with a DNS subdomain, or `None` if it is valid.
 #[must_use]
 pub(super) fn dns_subdomain_error(name: &str) -> Option<String> {
-    too_long(name, 253)
+    length_error(name, 253)
         .or_else(|| (!name.split('.').all(is_dns_label)).then(|| INVALID_SUBDOMAIN.to_owned()))
 }
 
@@ -52,7 +52,7 @@ pub(super) fn qualified_name_errors(key: &str) -> Vec<String> {
     } else if name.len() > 63 {
         errors.push("name part must be no more than 63 characters".to_owned());
     }
-    if !is_qualified(name) {
+    if !is_name_part(name) {
         errors.push(INVALID_NAME_PART.to_owned());
     }
     errors
@@ -61,8 +61,8 @@ pub(super) fn qualified_name_errors(key: &str) -> Vec<String> {
 /// Returns what is wrong with a label's value, or `None` if it is valid.
 #[must_use]
 pub(super) fn label_value_error(value: &str) -> Option<String> {
-    too_long(value, 63).or_else(|| {
-        (!value.is_empty() && !is_qualified(value)).then(|| INVALID_LABEL_VALUE.to_owned())
+    length_error(value, 63).or_else(|| {
+        (!value.is_empty() && !is_name_part(value)).then(|| INVALID_LABEL_VALUE.to_owned())
     })
 }
 
@@ -71,10 +71,10 @@ pub(super) fn label_value_error(value: &str) -> Option<String> {
 pub(super) fn data_key_error(key: &str) -> Option<String> {
     let is_valid =
         !matches!(key, "" | ".") && !key.starts_with("..") && key.bytes().all(is_key_byte);
-    too_long(key, 253).or_else(|| (!is_valid).then(|| DATA_KEY.to_owned()))
+    length_error(key, 253).or_else(|| (!is_valid).then(|| INVALID_DATA_KEY.to_owned()))
 }
 
-fn too_long(text: &str, max: usize) -> Option<String> {
+fn length_error(text: &str, max: usize) -> Option<String> {
     (text.len() > max).then(|| format!("must be no more than {max} characters"))
 }
 
@@ -86,7 +86,7 @@ fn is_dns_label(label: &str) -> bool {
 
 /// Returns whether `name` is valid as the part after the slash in a label key, or as a label value. The length is not
 /// checked.
-fn is_qualified(name: &str) -> bool {
+fn is_name_part(name: &str) -> bool {
     begins_and_ends_with(name, |byte| byte.is_ascii_alphanumeric()) && name.bytes().all(is_key_byte)
 }
 

@@ -21,9 +21,9 @@ use super::{
 const OBJECT_META: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 
 /// Description of the field `apiVersion`, which all objects have, as a real API server gives it.
-const API_VERSION: &str = "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources";
-const KIND: &str = "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds";
-const METADATA: &str = "Standard object's metadata. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#metadata";
+const API_VERSION_DESCRIPTION: &str = "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources";
+const KIND_DESCRIPTION: &str = "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds";
+const METADATA_DESCRIPTION: &str = "Standard object's metadata. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#metadata";
 
 /// Answer to clients that want version 2 of the `OpenAPI` document in protobuf. It is a valid document (a
 /// `Document` of gnostic's `openapiv2`), but describes no kinds.
@@ -34,7 +34,7 @@ const V2_IN_PROTOBUF: &[u8] = b"\x0a\x032.0\x12\x15\x0a\x0aKubernetes\x12\x07v1.
 
 pub(super) fn document(store: &Store, request: &OpenApi) -> Result<Bytes, Refusal> {
     let document = match request {
-        OpenApi::V3Index => index(store),
+        OpenApi::V3Index => v3_index(store),
         OpenApi::V3(group, version) => v3_document(store, group, version)?,
         OpenApi::V2 => v2_document(store),
         OpenApi::V2InProtobuf => return Ok(Bytes::from_static(V2_IN_PROTOBUF)),
@@ -43,7 +43,7 @@ pub(super) fn document(store: &Store, request: &OpenApi) -> Result<Bytes, Refusa
 }
 
 /// Returns the answer to `/openapi/v3`: the URL of the document of each API group and version.
-fn index(store: &Store) -> Value {
+fn v3_index(store: &Store) -> Value {
     let mut paths = Map::new();
     for kind in store.registry().iter() {
         let path = kind.api_path();
@@ -56,11 +56,11 @@ fn index(store: &Store) -> Value {
 fn v3_document(store: &Store, group: &str, version: &str) -> Result<Value, Refusal> {
     let mut schemas = Map::new();
     let mut paths = Map::new();
-    schemas.insert(OBJECT_META.to_owned(), meta_schema());
+    schemas.insert(OBJECT_META.to_owned(), object_meta_schema());
     for kind in store.registry().kinds_in(group, version) {
         let name = schema_name(kind);
         let metadata = json!({
-            "description": METADATA,
+            "description": METADATA_DESCRIPTION,
             "allOf": [{"$ref": format!("#/components/schemas/{OBJECT_META}")}],
             "default": {},
         });
@@ -71,7 +71,7 @@ fn v3_document(store: &Store, group: &str, version: &str) -> Result<Value, Refus
         schemas.insert(name, schema(store, kind, metadata));
     }
     if paths.is_empty() {
-        return Err(Refusal::no_page());
+        return Err(Refusal::unknown_path());
     }
     Ok(json!({
         "openapi": "3.0.0",
@@ -84,7 +84,7 @@ fn v3_document(store: &Store, group: &str, version: &str) -> Result<Value, Refus
 fn v2_document(store: &Store) -> Value {
     let mut definitions = Map::new();
     let mut paths = Map::new();
-    definitions.insert(OBJECT_META.to_owned(), meta_schema());
+    definitions.insert(OBJECT_META.to_owned(), object_meta_schema());
     for kind in store.registry().iter() {
         let name = schema_name(kind);
         // kubectl's reader for OpenAPI 2 doesn't support an allOf beside other keys, so use a plain reference.
@@ -122,7 +122,10 @@ fn schema(store: &Store, kind: &Kind, metadata: Value) -> Value {
             .unwrap_or_else(|| json!({"type": "object"})),
     };
     if let Some(Value::Object(properties)) = schema.field_or_insert("properties") {
-        for (name, description) in [("apiVersion", API_VERSION), ("kind", KIND)] {
+        for (name, description) in [
+            ("apiVersion", API_VERSION_DESCRIPTION),
+            ("kind", KIND_DESCRIPTION),
+        ] {
             let default = || json!({"type": "string", "description": description});
             properties.entry(name).or_insert_with(default);
         }
@@ -133,7 +136,7 @@ fn schema(store: &Store, kind: &Kind, metadata: Value) -> Value {
     schema
 }
 
-fn meta_schema() -> Value {
+fn object_meta_schema() -> Value {
     let text = |description: &str| json!({"type": "string", "description": description});
     let map = |description: &str| {
         json!({"type": "object", "description": description,

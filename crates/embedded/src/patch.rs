@@ -80,7 +80,7 @@ impl Patch {
                         "the body of the request was in an unknown format - accepted media types include: application/json-patch+json, application/merge-patch+json",
                     ));
                 };
-                merge(built_in, "", object, patch, 0).map_err(|why| {
+                strategic_merge(built_in, "", object, patch, 0).map_err(|why| {
                     Refusal::invalid(kind, "", &[FieldError::invalid("patch", patch, why)])
                 })
             }
@@ -110,7 +110,7 @@ fn list_strategy(built_in: BuiltIn, path: &str) -> ListStrategy {
 }
 
 /// Applies a strategic merge patch to `target`, which is the value at `path` in an object.
-fn merge(
+fn strategic_merge(
     built_in: BuiltIn,
     path: &str,
     target: &mut Value,
@@ -186,7 +186,7 @@ fn merge_field(
         }
         Value::Object(_) => {
             let target = map.entry(name).or_insert_with(|| json!({}));
-            merge(built_in, &field_path, target, change, depth + 1)?;
+            strategic_merge(built_in, &field_path, target, change, depth + 1)?;
         }
         Value::Bool(_) | Value::Number(_) | Value::String(_) => {
             map.insert(name.to_owned(), change.clone());
@@ -231,7 +231,7 @@ fn merge_list(
                         list.remove(index);
                     }
                 } else if let Some(old) = index.and_then(|index| list.get_mut(index)) {
-                    merge(built_in, path, old, item, depth + 1)?;
+                    strategic_merge(built_in, path, old, item, depth + 1)?;
                 } else {
                     list.push(item.clone());
                 }

@@ -191,23 +191,23 @@ fn fields_of(api_version: &str, kind: &str) -> Option<Fields> {
 pub(super) fn decode(body: &[u8]) -> Option<Value> {
     // The body is a `runtime.Unknown`: field 1 is the `TypeMeta`, and field 2 the encoded object.
     let mut rest = body.strip_prefix(MAGIC)?;
-    let (mut api_version, mut kind, mut raw) = (String::new(), String::new(), &[][..]);
+    let (mut api_version, mut kind, mut encoded_object) = (String::new(), String::new(), &[][..]);
     while !rest.is_empty() {
         match take_field(&mut rest)? {
-            (1, WireValue::Bytes(mut meta)) => {
-                while !meta.is_empty() {
-                    match take_field(&mut meta)? {
+            (1, WireValue::Bytes(mut type_meta)) => {
+                while !type_meta.is_empty() {
+                    match take_field(&mut type_meta)? {
                         (1, WireValue::Bytes(text)) => api_version = utf8(text)?,
                         (2, WireValue::Bytes(text)) => kind = utf8(text)?,
                         _ => {}
                     }
                 }
             }
-            (2, WireValue::Bytes(bytes)) if raw.is_empty() => raw = bytes,
+            (2, WireValue::Bytes(bytes)) if encoded_object.is_empty() => encoded_object = bytes,
             _ => {}
         }
     }
-    let mut object = decode_message(fields_of(&api_version, &kind)?, raw, 0)?;
+    let mut object = decode_message(fields_of(&api_version, &kind)?, encoded_object, 0)?;
     object.insert("apiVersion".to_owned(), json!(api_version));
     object.insert("kind".to_owned(), json!(kind));
     Some(Value::Object(object))
@@ -225,9 +225,9 @@ fn decode_message(fields: Fields, mut rest: &[u8], depth: usize) -> Option<Map<S
     }
     let mut map = Map::new();
     while !rest.is_empty() {
-        let (number, wire) = take_field(&mut rest)?;
+        let (number, wire_value) = take_field(&mut rest)?;
         if let Some((_, name, encoding)) = fields.iter().find(|(known, _, _)| *known == number) {
-            add_field(&mut map, name, *encoding, &wire, depth)?;
+            add_field(&mut map, name, *encoding, &wire_value, depth)?;
         }
     }
     Some(map)
@@ -239,11 +239,11 @@ fn add_field(
     map: &mut Map<String, Value>,
     name: &str,
     encoding: Encoding,
-    wire: &WireValue<'_>,
+    wire_value: &WireValue<'_>,
     depth: usize,
 ) -> Option<()> {
     let child_depth = depth.saturating_add(1);
-    let value = match (encoding, wire) {
+    let value = match (encoding, wire_value) {
         (Encoding::Number, WireValue::Number(number)) => json!(number.cast_signed()),
         (Encoding::Flag, WireValue::Number(number)) => json!(*number != 0),
         (Encoding::Text, WireValue::Bytes(text)) if !text.is_empty() => json!(utf8(text)?),
@@ -334,7 +334,7 @@ fn decode_time(mut rest: &[u8]) -> Option<String> {
 fn take_field<'b>(rest: &mut &'b [u8]) -> Option<(u64, WireValue<'b>)> {
     let tag = take_varint(rest)?;
     // The low three bits are the wire type: 0 is a varint, 1 has 64 bits, 2 has a length prefix, 5 has 32 bits.
-    let wire = match tag & 7 {
+    let value = match tag & 7 {
         0 => WireValue::Number(take_varint(rest)?),
         1 => WireValue::Bytes(take_bytes(rest, 8)?),
         2 => {
@@ -344,7 +344,7 @@ fn take_field<'b>(rest: &mut &'b [u8]) -> Option<(u64, WireValue<'b>)> {
         5 => WireValue::Bytes(take_bytes(rest, 4)?),
         _ => return None,
     };
-    Some((tag >> 3, wire))
+    Some((tag >> 3, value))
 }
 
 fn take_varint(rest: &mut &[u8]) -> Option<u64> {

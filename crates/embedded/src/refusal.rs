@@ -7,12 +7,12 @@ mod field;
 
 use serde_json::{Value, json};
 
-pub(super) use self::field::go_value;
+pub(super) use self::field::format_like_go;
 pub use self::field::{Fault, FieldError};
 use super::{kind::Kind, value::ValueExt as _};
 
 /// The text with which the API server's router answers an unknown path.
-const NO_PAGE: &str = "404 page not found";
+const PAGE_NOT_FOUND: &str = "404 page not found";
 
 /// A request that was refused. Nothing in the store has changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -46,7 +46,7 @@ impl Refusal {
     }
 
     /// Names the object that was refused in the `details`. Empty texts are left out.
-    fn about(self, group: &str, kind: &str, name: &str) -> Self {
+    fn with_object(self, group: &str, kind: &str, name: &str) -> Self {
         let fields = [("name", name), ("group", group), ("kind", kind)].into_iter();
         self.with_details(fields.filter(|(_, value)| !value.is_empty()).collect())
     }
@@ -93,8 +93,8 @@ impl Refusal {
     /// Creates a 404: the object doesn't exist.
     #[must_use]
     pub fn not_found(kind: &Kind, name: &str) -> Self {
-        let message = format!("{} {name:?} not found", kind.qualified());
-        Self::plain(404, "NotFound", message).about(&kind.group, &kind.plural, name)
+        let message = format!("{} {name:?} not found", kind.qualified_resource());
+        Self::plain(404, "NotFound", message).with_object(&kind.group, &kind.plural, name)
     }
 
     /// Creates a 404: the namespace for a new object doesn't exist.
@@ -108,16 +108,16 @@ impl Refusal {
     /// Creates a 409: an object with this name exists already.
     #[must_use]
     pub fn already_exists(kind: &Kind, name: &str) -> Self {
-        let message = format!("{} {name:?} already exists", kind.qualified());
-        Self::plain(409, "AlreadyExists", message).about(&kind.group, &kind.plural, name)
+        let message = format!("{} {name:?} already exists", kind.qualified_resource());
+        Self::plain(409, "AlreadyExists", message).with_object(&kind.group, &kind.plural, name)
     }
 
     /// Creates a 409: a precondition of the change does not hold.
     #[must_use]
     pub fn conflict(kind: &Kind, name: &str, why: &str) -> Self {
-        let resource = kind.qualified();
+        let resource = kind.qualified_resource();
         let message = format!("Operation cannot be fulfilled on {resource} {name:?}: {why}");
-        Self::plain(409, "Conflict", message).about(&kind.group, &kind.plural, name)
+        Self::plain(409, "Conflict", message).with_object(&kind.group, &kind.plural, name)
     }
 
     /// Creates a 409: a precondition of a deletion does not hold. This message names the kind, not the resource.
@@ -125,7 +125,7 @@ impl Refusal {
     pub fn precondition(kind: &Kind, name: &str, why: &str) -> Self {
         let qualified = kind.qualified_kind();
         let message = format!("Operation cannot be fulfilled on {qualified} {name:?}: {why}");
-        Self::plain(409, "Conflict", message).about(&kind.group, &kind.kind, name)
+        Self::plain(409, "Conflict", message).with_object(&kind.group, &kind.kind, name)
     }
 
     /// Creates a 409: the `resourceVersion` of the change is not the latest.
@@ -138,9 +138,9 @@ impl Refusal {
     /// Creates a 403: the request is not allowed for this object. `causes` may be null.
     #[must_use]
     pub fn forbidden(kind: &Kind, name: &str, why: &str, causes: &Value) -> Self {
-        let message = format!("{} {name:?} is forbidden: {why}", kind.qualified());
+        let message = format!("{} {name:?} is forbidden: {why}", kind.qualified_resource());
         Self::plain(403, "Forbidden", message)
-            .about(&kind.group, &kind.plural, name)
+            .with_object(&kind.group, &kind.plural, name)
             .with_causes(causes.clone())
     }
 
@@ -155,7 +155,7 @@ impl Refusal {
     /// a request names. `qualified_kind` is `Kind.group`.
     #[must_use]
     pub fn invalid_as(
-        qualified: &str,
+        qualified_kind: &str,
         group: &str,
         kind: &str,
         name: &str,
@@ -167,16 +167,16 @@ impl Refusal {
             [single] => single.clone(),
             several => format!("[{}]", several.join(", ")),
         };
-        let message = format!("{qualified} {name:?} is invalid: {why}");
+        let message = format!("{qualified_kind} {name:?} is invalid: {why}");
         Self::plain(422, "Invalid", message)
-            .about(group, kind, name)
+            .with_object(group, kind, name)
             .with_causes(errors.iter().map(FieldError::cause).collect())
     }
 
     /// Creates a 404: the router knows no such path. The answer is plain text.
     #[must_use]
-    pub fn no_page() -> Self {
-        Self::plain(404, "", NO_PAGE)
+    pub fn unknown_path() -> Self {
+        Self::plain(404, "", PAGE_NOT_FOUND)
     }
 
     /// Creates a 404: the API group has no such resource. For the core group, whose kinds are all known, the answer
@@ -187,28 +187,28 @@ impl Refusal {
             let message = "the server could not find the requested resource";
             Self::plain(404, "NotFound", message)
         } else {
-            Self::no_page()
+            Self::unknown_path()
         }
     }
 
     /// Creates a 404: the objects of a kind don't have this subresource.
     #[must_use]
-    pub fn no_part(kind: &Kind, name: &str) -> Self {
+    pub fn no_subresource(kind: &Kind, name: &str) -> Self {
         let core_group = "";
-        Self::no_resource(core_group).about(&kind.group, &kind.plural, name)
+        Self::no_resource(core_group).with_object(&kind.group, &kind.plural, name)
     }
 
     /// Returns the plain-text body of the 404 for an unknown path. `None`: the refusal is sent as a `Status` object.
     #[must_use]
-    pub fn page(&self) -> Option<String> {
-        (self.code == 404 && self.message == NO_PAGE).then(|| format!("{NO_PAGE}\n"))
+    pub fn plain_text_body(&self) -> Option<String> {
+        (self.code == 404 && self.message == PAGE_NOT_FOUND).then(|| format!("{PAGE_NOT_FOUND}\n"))
     }
 
     /// Creates a 422: a field of the request's options, such as `DeleteOptions`, is invalid.
     #[must_use]
-    pub fn bad_option(options: &str, error: FieldError) -> Self {
-        let qualified = format!("{options}.meta.k8s.io");
-        Self::invalid_as(&qualified, "meta.k8s.io", options, "", &[error])
+    pub fn bad_option(options_kind: &str, error: FieldError) -> Self {
+        let qualified = format!("{options_kind}.meta.k8s.io");
+        Self::invalid_as(&qualified, "meta.k8s.io", options_kind, "", &[error])
     }
 
     /// Creates a 405: the resource doesn't support the verb.
@@ -238,7 +238,7 @@ impl Refusal {
     /// Creates a 504: the request asks for the `resourceVersion` `asked`, which is newer than any that exists. The
     /// client may try again after a second.
     #[must_use]
-    pub fn too_large(asked: u64, current: u64) -> Self {
+    pub fn version_too_large(asked: u64, current: u64) -> Self {
         let message = format!("Timeout: Too large resource version: {asked}, current: {current}");
         Self::plain(504, "Timeout", message).with_details(json!({
             "causes": [{"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}],
@@ -270,5 +270,25 @@ impl Refusal {
             status.set("details", *details);
         }
         status
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Refusal {
+    pub fn no_page() -> Self {
+        Self::unknown_path()
+    }
+
+    pub fn no_part(kind: &Kind, name: &str) -> Self {
+        Self::no_subresource(kind, name)
+    }
+
+    pub fn page(&self) -> Option<String> {
+        self.plain_text_body()
+    }
+
+    pub fn too_large(asked: u64, current: u64) -> Self {
+        Self::version_too_large(asked, current)
     }
 }

@@ -39,13 +39,13 @@ pub(super) struct Schema {
     nullable: bool,
     int_or_string: bool,
     preserves_unknown: bool,
-    is_embedded: bool,
+    is_embedded_resource: bool,
     properties: BTreeMap<String, Self>,
-    additional: Additional,
+    additional_properties: AdditionalProperties,
     items: Option<Box<Self>>,
     default: Option<Box<Value>>,
     /// Bounds such as `minimum`. Most nodes have none, so they are boxed to keep a node small.
-    bounds: Option<Box<Bounds>>,
+    constraints: Option<Box<Constraints>>,
     list_type: ListType,
     rules: Vec<Rule>,
     /// Which CEL rules this node or anything below it has. It shows which parts of the schema needn't be checked.
@@ -65,7 +65,7 @@ enum RuleKinds {
 
 /// Meaning of the schema keyword `additionalProperties`.
 #[derive(Debug, Default)]
-enum Additional {
+enum AdditionalProperties {
     #[default]
     None,
     Any,
@@ -95,7 +95,7 @@ with_names! {
 }
 
 #[derive(Debug, Default)]
-struct Bounds {
+struct Constraints {
     required: Vec<String>,
     enumeration: Vec<Value>,
     pattern: Option<regex::Regex>,
@@ -103,9 +103,9 @@ struct Bounds {
     minimum: Option<Limit>,
     maximum: Option<Limit>,
     multiple_of: Option<f64>,
-    length: Range,
-    items: Range,
-    properties: Range,
+    length: CountRange,
+    item_count: CountRange,
+    property_count: CountRange,
     all_of: Vec<Schema>,
     any_of: Vec<Schema>,
     one_of: Vec<Schema>,
@@ -121,12 +121,12 @@ struct Limit {
 }
 
 #[derive(Debug, Default)]
-struct Range {
+struct CountRange {
     min: Option<u64>,
     max: Option<u64>,
 }
 
-impl Additional {
+impl AdditionalProperties {
     fn schema(&self) -> Option<&Schema> {
         match self {
             Self::Each(schema) => Some(schema),
@@ -167,7 +167,8 @@ impl Schema {
 
     /// Returns the schema that the field `name` must fulfil: its own, or else that of `additionalProperties`.
     fn field_schema(&self, name: &str) -> Option<&Self> {
-        self.property(name).or_else(|| self.additional.schema())
+        self.property(name)
+            .or_else(|| self.additional_properties.schema())
     }
 
     /// Returns whether there is a CEL rule at this node or anywhere below it.

@@ -44,11 +44,11 @@ impl Selector {
         labels: &str,
         fields: &str,
     ) -> Result<Self, Refusal> {
-        let labels = label_rules(labels)
+        let labels = parse_label_selector(labels)
             .map_err(|why| Refusal::bad_request(format!("unable to parse requirement: {why}")))?;
         let mut fields = split_escaped(fields)
             .iter()
-            .map(|term| field_rule(kind, term))
+            .map(|term| parse_field_term(kind, term))
             .collect::<Result<Vec<_>, _>>()?;
         fields.extend(name.map(|name| FieldRule {
             path: JsonPath::from_fields("metadata.name"),
@@ -101,7 +101,7 @@ impl FieldRule {
 }
 
 /// Parses one term of a field selector, such as `type!=Opaque`.
-fn field_rule(kind: &Kind, term: &str) -> Result<FieldRule, Refusal> {
+fn parse_field_term(kind: &Kind, term: &str) -> Result<FieldRule, Refusal> {
     let (label, value) = ["!=", "==", "="]
         .into_iter()
         .find_map(|operator| term.split_once(operator))
@@ -185,14 +185,16 @@ fn split_escaped(text: &str) -> Vec<String> {
 pub fn unreadable(labels: &str) -> Option<String> {
     // Real API servers accept the operators `<` and `>`, which this parser lacks, so such selectors pass.
     let compares_numbers = labels.contains(['<', '>']);
-    label_rules(labels).err().filter(|_| !compares_numbers)
+    parse_label_selector(labels)
+        .err()
+        .filter(|_| !compares_numbers)
 }
 
-fn label_rules(text: &str) -> Result<Vec<LabelRule>, String> {
+fn parse_label_selector(text: &str) -> Result<Vec<LabelRule>, String> {
     let terms = split_outside_parens(text).into_iter().map(str::trim);
     terms
         .filter(|term| !term.is_empty())
-        .map(label_rule)
+        .map(parse_label_term)
         .collect()
 }
 
@@ -211,15 +213,21 @@ fn split_outside_parens(text: &str) -> Vec<&str> {
 }
 
 /// Parses one term of a label selector, such as `!app` or `tier in (web,db)`.
-fn label_rule(term: &str) -> Result<LabelRule, String> {
+fn parse_label_term(term: &str) -> Result<LabelRule, String> {
     if let Some(key) = term.strip_prefix('!') {
-        return Ok(LabelRule::Absent(label_key(key)?));
+        return Ok(LabelRule::Absent(parse_label_key(key)?));
     }
     if let Some((key, value)) = term.split_once("!=") {
-        return Ok(LabelRule::NotIn(label_key(key)?, vec![label_value(value)?]));
+        return Ok(LabelRule::NotIn(
+            parse_label_key(key)?,
+            vec![parse_label_value(value)?],
+        ));
     }
     if let Some((key, value)) = term.split_once("==").or_else(|| term.split_once('=')) {
-        return Ok(LabelRule::In(label_key(key)?, vec![label_value(value)?]));
+        return Ok(LabelRule::In(
+            parse_label_key(key)?,
+            vec![parse_label_value(value)?],
+        ));
     }
     if let Some((head, list)) = term.split_once('(') {
         let list = list
@@ -227,19 +235,19 @@ fn label_rule(term: &str) -> Result<LabelRule, String> {
             .ok_or_else(|| format!("found '{term}', expected: ')'"))?;
         let values = list
             .split(',')
-            .map(label_value)
+            .map(parse_label_value)
             .collect::<Result<Vec<_>, _>>()?;
         let mut words = head.split_whitespace();
         return match (words.next(), words.next(), words.next()) {
-            (Some(key), Some("in"), None) => Ok(LabelRule::In(label_key(key)?, values)),
-            (Some(key), Some("notin"), None) => Ok(LabelRule::NotIn(label_key(key)?, values)),
+            (Some(key), Some("in"), None) => Ok(LabelRule::In(parse_label_key(key)?, values)),
+            (Some(key), Some("notin"), None) => Ok(LabelRule::NotIn(parse_label_key(key)?, values)),
             _ => Err(format!("found '{head}', expected: in, notin")),
         };
     }
-    Ok(LabelRule::Exists(label_key(term)?))
+    Ok(LabelRule::Exists(parse_label_key(term)?))
 }
 
-fn label_key(text: &str) -> Result<String, String> {
+fn parse_label_key(text: &str) -> Result<String, String> {
     let key = text.trim();
     match names::qualified_name_errors(key).first() {
         None => Ok(key.to_owned()),
@@ -247,7 +255,7 @@ fn label_key(text: &str) -> Result<String, String> {
     }
 }
 
-fn label_value(text: &str) -> Result<String, String> {
+fn parse_label_value(text: &str) -> Result<String, String> {
     let value = text.trim();
     match names::label_value_error(value) {
         None => Ok(value.to_owned()),

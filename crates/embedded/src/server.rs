@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     Error,
     refusal::Refusal,
-    service::{self, Api, Content, MAX_BODY, render},
+    service::{self, Api, MAX_BODY, ResponseBody, render},
     tls::Identity,
 };
 use base::tasks::Tasks;
@@ -47,17 +47,17 @@ pub(super) struct Endpoint {
 
 impl Endpoint {
     pub(super) fn kubeconfig(&self) -> String {
-        let authority = STANDARD.encode(&self.identity.authority);
-        let mut reachable = self.address;
-        if reachable.ip().is_unspecified() {
+        let ca_base64 = STANDARD.encode(&self.identity.ca_certificate);
+        let mut server_address = self.address;
+        if server_address.ip().is_unspecified() {
             // The API listens on all addresses, but the certificate is valid for this machine only.
-            reachable.set_ip(std::net::Ipv4Addr::LOCALHOST.into());
+            server_address.set_ip(std::net::Ipv4Addr::LOCALHOST.into());
         }
         let token = self.identity.token.expose_secret();
         format!(
             "apiVersion: v1\nkind: Config\ncurrent-context: zen-fabric\n\
-             clusters:\n- name: zen-fabric\n  cluster:\n    server: https://{reachable}\n    \
-             certificate-authority-data: {authority}\n\
+             clusters:\n- name: zen-fabric\n  cluster:\n    server: https://{server_address}\n    \
+             certificate-authority-data: {ca_base64}\n\
              contexts:\n- name: zen-fabric\n  context:\n    cluster: zen-fabric\n    \
              user: zen-fabric\n    namespace: default\n\
              users:\n- name: zen-fabric\n  user:\n    token: {token}\n"
@@ -169,7 +169,7 @@ impl TlsServer {
     async fn handle_request(
         &self,
         request: Request<Incoming>,
-    ) -> Result<Response<Content>, service::ConnectionBroken> {
+    ) -> Result<Response<ResponseBody>, service::ConnectionBroken> {
         let path = request.uri().path();
         let is_public = matches!(path, "/version" | "/healthz")
             || path.starts_with("/livez")
@@ -182,7 +182,9 @@ impl TlsServer {
         let read_body = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY).collect());
         let body: Bytes = match read_body.await {
             Ok(Ok(body)) => body.to_bytes(),
-            Ok(Err(error)) if error.is::<LengthLimitError>() => return Ok(service::too_large()),
+            Ok(Err(error)) if error.is::<LengthLimitError>() => {
+                return Ok(service::body_too_large());
+            }
             Ok(Err(_)) | Err(_) => return Err(service::ConnectionBroken),
         };
         self.api.handle(Request::from_parts(parts, body)).await

@@ -26,12 +26,12 @@ use super::{
     log::{Log, LogFile},
     openapi,
     refusal::Refusal,
-    store::{AsOf, At, List, ObjectChange, Request, Store, Wakeup},
+    store::{AsOf, ListOptions, ObjectChange, Request, RequestContext, Store, Wakeup},
     wire::{OpenApi, ParsedRequest, ResponseForm, WatchRequest},
 };
 use base::{tasks::Tasks, time::Clock};
 
-pub(super) type Content = UnsyncBoxBody<Bytes, std::io::Error>;
+pub(super) type ResponseBody = UnsyncBoxBody<Bytes, std::io::Error>;
 
 /// Error that breaks the connection instead of giving an answer.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
@@ -39,7 +39,7 @@ pub(super) type Content = UnsyncBoxBody<Bytes, std::io::Error>;
 pub(super) struct ConnectionBroken;
 
 /// Returns the answer to a body larger than [`MAX_BODY`].
-pub(super) fn too_large() -> Response<Content> {
+pub(super) fn body_too_large() -> Response<ResponseBody> {
     let message = format!("Request entity too large: limit is {MAX_BODY}");
     render::refusal(&Refusal::plain(413, "RequestEntityTooLarge", message))
 }
@@ -71,8 +71,8 @@ pub(super) struct Api {
     /// Newest `resourceVersion` that is on disk. Requests wait on it until their own write is durable.
     write_signal: watch::Sender<u64>,
     wakers: Arc<Wakers>,
-    in_flight: Semaphore,
-    watches: Arc<Semaphore>,
+    request_permits: Semaphore,
+    watch_permits: Arc<Semaphore>,
     stop: CancellationToken,
 }
 
@@ -102,8 +102,8 @@ impl Api {
             durable_revision: AtomicU64::new(revision),
             write_signal: watch::Sender::new(revision),
             wakers: Arc::default(),
-            in_flight: Semaphore::new(MAX_IN_FLIGHT),
-            watches: Arc::new(Semaphore::new(MAX_WATCHES)),
+            request_permits: Semaphore::new(MAX_IN_FLIGHT),
+            watch_permits: Arc::new(Semaphore::new(MAX_WATCHES)),
             stop,
         })
     }
@@ -149,7 +149,7 @@ impl Api {
                 let (parts, body) = request.into_parts();
                 let body = match Limited::new(body, MAX_BODY).collect().await {
                     Ok(body) => body.to_bytes(),
-                    Err(error) if error.is::<LengthLimitError>() => return Ok(too_large()),
+                    Err(error) if error.is::<LengthLimitError>() => return Ok(body_too_large()),
                     Err(error) => return Err(error),
                 };
                 Ok(api.handle(http::Request::from_parts(parts, body)).await?)
@@ -162,10 +162,10 @@ impl Api {
     pub(super) async fn handle(
         self: &Arc<Self>,
         request: http::Request<Bytes>,
-    ) -> Result<Response<Content>, ConnectionBroken> {
+    ) -> Result<Response<ResponseBody>, ConnectionBroken> {
         let mut answer = self.handle_with_faults(request).await?;
         // The header `Date` comes from the clock that also dates objects, not from the HTTP server's.
-        if let Some(date) = render::date(self.clock.now()) {
+        if let Some(date) = render::date_header(self.clock.now()) {
             answer.headers_mut().insert(http::header::DATE, date);
         }
         Ok(answer)
@@ -175,7 +175,7 @@ impl Api {
     async fn handle_with_faults(
         self: &Arc<Self>,
         request: http::Request<Bytes>,
-    ) -> Result<Response<Content>, ConnectionBroken> {
+    ) -> Result<Response<ResponseBody>, ConnectionBroken> {
         let (parts, body) = request.into_parts();
         let request = match ParsedRequest::parse(&parts, &body) {
             Ok(request) => request,
@@ -205,7 +205,7 @@ impl Api {
     async fn answer(
         self: &Arc<Self>,
         request: ParsedRequest,
-    ) -> Result<Response<Content>, Refusal> {
+    ) -> Result<Response<ResponseBody>, Refusal> {
         match request {
             ParsedRequest::Store(request, form) => self.apply_request(*request, form).await,
             ParsedRequest::Watch(request, form) => self.watch(&request, form),
@@ -236,15 +236,15 @@ impl Api {
         &self,
         request: Request,
         form: ResponseForm,
-    ) -> Result<Response<Content>, Refusal> {
+    ) -> Result<Response<ResponseBody>, Refusal> {
         let _permit = self
-            .in_flight
+            .request_permits
             .try_acquire()
             .map_err(|_full| Refusal::too_many_requests(1))?;
-        if self.log.as_ref().is_some_and(|log| log.is_behind()) {
+        if self.log.as_ref().is_some_and(|log| log.is_queue_full()) {
             return Err(Refusal::too_many_requests(1));
         }
-        let at = At {
+        let context = RequestContext {
             now: self.clock.now(),
             entropy: (self.entropy)(),
         };
@@ -252,7 +252,7 @@ impl Api {
         let (kind, answer, revision) = {
             let mut store = self.store.lock();
             let kind = store.kind(&target)?;
-            let answer = store.apply(&at, request);
+            let answer = store.apply(&context, request);
             let changes = store.take_changes();
             let revision = store.revision();
             self.commit(&changes, revision)?;
@@ -260,7 +260,7 @@ impl Api {
         };
         // Reads and refusals wait too, because they may reveal another request's change that isn't on disk yet.
         self.wait_durable(revision).await?;
-        Ok(render::answer(&kind, &answer?, form, at.now))
+        Ok(render::answer(&kind, &answer?, form, context.now))
     }
 
     /// Queues changes of objects to be written to disk. Without a disk, clients see them at once. The caller holds the
@@ -324,8 +324,8 @@ impl Api {
         self: &Arc<Self>,
         request: &WatchRequest,
         form: ResponseForm,
-    ) -> Result<Response<Content>, Refusal> {
-        let permit = Arc::clone(&self.watches)
+    ) -> Result<Response<ResponseBody>, Refusal> {
+        let permit = Arc::clone(&self.watch_permits)
             .try_acquire_owned()
             .map_err(|_full| Refusal::too_many_requests(1))?;
         let store = self.store.lock();
@@ -334,13 +334,13 @@ impl Api {
         let start = match resource_version {
             Some(version) if !request.send_initial_events => WatchStart::After(version),
             version => {
-                let list = List {
+                let list_options = ListOptions {
                     as_of: version.map_or(AsOf::Newest, AsOf::NotOlderThan),
                     labels: request.labels.clone(),
                     fields: request.fields.clone(),
-                    ..List::default()
+                    ..ListOptions::default()
                 };
-                match store.present(&watch, &list) {
+                match store.initial_objects(&watch, &list_options) {
                     Ok((objects, version)) => WatchStart::WithObjects(objects, version),
                     Err(refusal) => WatchStart::Refused(refusal),
                 }

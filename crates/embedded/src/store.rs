@@ -32,13 +32,13 @@ use serde_json::{Value, json};
 #[doc(hidden)]
 pub use self::request::{EventType as What, Subresource as Part, WatchEvent as Seen};
 use self::{
-    collection::{Collection, Stored},
-    expiry::Expiry,
+    collection::{Collection, StoredObject},
+    expiry::EventWrites,
 };
 pub use self::{
     request::{
-        Action, Answer, AsOf, At, Body, Delete, EventType, Fields, List, Page, Request,
-        Subresource, Target, WatchEvent, Write,
+        Action, Answer, AsOf, Body, DeleteOptions, EventType, FieldValidation, ListOptions, Page,
+        Request, RequestContext, Subresource, Target, WatchEvent, WriteOptions,
     },
     watch::Watch,
 };
@@ -102,7 +102,7 @@ impl ObjectChange {
     /// Returns the watches to wake for this change: those of the resource (`shelf`) that select the object, or all of
     /// them if `for_all` is set. A change of a CRD also wakes all watches of the resource that it defines.
     pub(super) fn wakeups(&self) -> impl Iterator<Item = Wakeup> {
-        let defined_resource = (&*self.shelf == DEFINITIONS).then(|| Wakeup {
+        let defined_resource = (&*self.shelf == CRD_RESOURCE).then(|| Wakeup {
             resource: Arc::from(&*self.key),
             key: None,
         });
@@ -125,12 +125,12 @@ pub struct Store {
     collections: BTreeMap<Arc<str>, Collection>,
     /// Namespaces and CRDs that were deleted, and that are removed once none of their objects is left.
     terminating: BTreeSet<Box<str>>,
-    expiry: Expiry,
-    changes: Vec<ObjectChange>,
+    event_writes: EventWrites,
+    pending_changes: Vec<ObjectChange>,
 }
 
 pub(super) const NAMESPACES: &str = "namespaces";
-pub(super) const DEFINITIONS: &str = "customresourcedefinitions.apiextensions.k8s.io";
+pub(super) const CRD_RESOURCE: &str = "customresourcedefinitions.apiextensions.k8s.io";
 
 impl Store {
     /// Returns a store without objects.
@@ -144,25 +144,31 @@ impl Store {
             registry: Registry::new(),
             collections: BTreeMap::new(),
             terminating: BTreeSet::new(),
-            expiry: Expiry::default(),
-            changes: Vec::new(),
+            event_writes: EventWrites::default(),
+            pending_changes: Vec::new(),
         }
     }
 
     /// Creates the namespaces that every cluster has, if they are missing.
-    pub fn prepare(&mut self, at: &At) {
-        for (number, name) in [(0, "default"), (1, "kube-system")] {
+    pub fn create_default_namespaces(&mut self, context: &RequestContext) {
+        for (entropy_offset, name) in [(0, "default"), (1, "kube-system")] {
             let target = Target {
                 version: "v1".to_owned(),
                 plural: NAMESPACES.to_owned(),
                 ..Target::default()
             };
-            let entropy = at.entropy.wrapping_add(number);
+            let entropy = context.entropy.wrapping_add(entropy_offset);
             let object =
                 json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
-            let action = Action::Create(object, Write::default());
+            let action = Action::Create(object, WriteOptions::default());
             // The only possible refusal is that the namespace exists already.
-            drop(self.apply(&At { entropy, ..*at }, Request { target, action }));
+            drop(self.apply(
+                &RequestContext {
+                    entropy,
+                    ..*context
+                },
+                Request { target, action },
+            ));
         }
     }
 
@@ -180,7 +186,7 @@ impl Store {
     /// Returns the schema of a custom kind as its CRD has it, with all descriptions. `kind.shelf` is the CRD's name.
     #[must_use]
     pub fn raw_schema(&self, kind: &Kind) -> Option<Value> {
-        let definition = self.stored_definition(&kind.shelf)?;
+        let definition = self.stored_crd(&kind.shelf)?;
         let mut versions = definition.field("spec").items("versions").iter();
         let version = versions.find(|version| *version.field("name") == kind.version)?;
         version.pointer("/schema/openAPIV3Schema").cloned()
@@ -202,7 +208,7 @@ impl Store {
             .get(&target.group, &target.version, &target.plural)
             .ok_or_else(|| Refusal::no_resource(&target.group))?;
         if target.namespace.is_some() && !kind.namespaced {
-            return Err(Refusal::no_page());
+            return Err(Refusal::unknown_path());
         }
         let has_subresource = match target.part {
             Subresource::Whole => true,
@@ -210,7 +216,7 @@ impl Store {
             Subresource::Finalize => kind.is(BuiltIn::Namespace),
         };
         if !has_subresource {
-            return Err(Refusal::no_part(kind, target.name()));
+            return Err(Refusal::no_subresource(kind, target.name()));
         }
         Ok(Arc::clone(kind))
     }
@@ -219,62 +225,64 @@ impl Store {
     ///
     /// # Errors
     /// The request is refused. Nothing has changed then.
-    pub fn apply(&mut self, at: &At, request: Request) -> Result<Answer, Refusal> {
+    pub fn apply(&mut self, context: &RequestContext, request: Request) -> Result<Answer, Refusal> {
         let Request { target, action } = request;
         let kind = self.kind(&target)?;
         let lacks_namespace = kind.namespaced && target.namespace.is_none();
         match action {
             Action::List(list) => {
-                let page = self.page(&kind, &target, &list)?.encode(&kind);
+                let page = self.list_page(&kind, &target, &list)?.encode(&kind);
                 Ok(Answer::new(200, Body::List(page)))
             }
             _ if lacks_namespace => Err(Refusal::method_not_allowed()),
             Action::DeleteCollection(list, delete) => {
-                self.delete_collection(at, &kind, &target, &list, &delete)
+                self.delete_collection(context, &kind, &target, &list, &delete)
             }
             Action::Create(..) if target.name.is_some() || target.part != Subresource::Whole => {
                 Err(Refusal::method_not_allowed())
             }
             Action::Create(object, write) => {
-                self.create(at, &kind, target.namespace.as_deref(), object, &write)
+                self.create(context, &kind, target.namespace.as_deref(), object, &write)
             }
             _ if target.name.is_none() => Err(Refusal::method_not_allowed()),
             Action::Get(Some(version)) if version > self.revision => {
-                Err(Refusal::too_large(version, self.revision))
+                Err(Refusal::version_too_large(version, self.revision))
             }
             Action::Get(_) => {
                 let object = encode_for_client(&kind, self.existing(&kind, &target)?);
                 Ok(Answer::new(200, Body::Object(object)))
             }
-            Action::Update(object, write) => self.update(at, &kind, &target, object, &write),
-            Action::Patch(patch, write) => self.patch(at, &kind, &target, &patch, &write),
-            Action::Delete(delete) => self.delete(at, &kind, &target, &delete),
+            Action::Update(object, write) => self.update(context, &kind, &target, object, &write),
+            Action::Patch(patch, write) => self.patch(context, &kind, &target, &patch, &write),
+            Action::Delete(delete) => self.delete(context, &kind, &target, &delete),
         }
     }
 
     /// Returns the stored object that a request is for, or the refusal 404.
-    fn existing(&self, kind: &Kind, target: &Target) -> Result<&Stored, Refusal> {
+    fn existing(&self, kind: &Kind, target: &Target) -> Result<&StoredObject, Refusal> {
         let stored = self.stored(kind, &target.key());
         stored.ok_or_else(|| Refusal::not_found(kind, target.name()))
     }
 
     /// Returns the keys and objects of a resource whose key begins with `prefix`.
-    fn objects(&self, resource: &str, prefix: &str) -> impl Iterator<Item = (&str, &Stored)> {
+    fn objects(&self, resource: &str, prefix: &str) -> impl Iterator<Item = (&str, &StoredObject)> {
         let collection = self.collections.get(resource).into_iter();
         collection.flat_map(move |objects| objects.range(prefix, ""))
     }
 
     /// Returns the stored object with this key, `namespace/name`. `kind.shelf` is the resource's name in the store.
-    fn stored(&self, kind: &Kind, key: &str) -> Option<&Stored> {
+    fn stored(&self, kind: &Kind, key: &str) -> Option<&StoredObject> {
         self.collections.get(&kind.shelf)?.get(key)
     }
 
-    fn stored_definition(&self, name: &str) -> Option<Value> {
-        Some(decode(&self.collections.get(DEFINITIONS)?.get(name)?.bytes))
+    fn stored_crd(&self, name: &str) -> Option<Value> {
+        Some(decode(
+            &self.collections.get(CRD_RESOURCE)?.get(name)?.bytes,
+        ))
     }
 
     /// Gives an object the next `resourceVersion`, and returns it as JSON.
-    fn next_version(&mut self, object: &mut Value) -> Bytes {
+    fn encode_with_next_version(&mut self, object: &mut Value) -> Bytes {
         self.revision = self.revision.saturating_add(1);
         meta::set(object, "resourceVersion", self.revision.to_string());
         encode(object)
@@ -282,7 +290,7 @@ impl Store {
 
     /// Stores an object, which must be in its storage version, and returns it as stored.
     fn put(&mut self, kind: &Kind, key: &str, mut object: Value) -> Bytes {
-        let bytes = self.next_version(&mut object);
+        let bytes = self.encode_with_next_version(&mut object);
         // The epoch identifies the state of the CRD that validated the object. A write in another API version was
         // validated by another schema, so it gets 0: reads then prune and default the object again.
         let epoch = if kind.version == kind.storage_version {
@@ -290,29 +298,29 @@ impl Store {
         } else {
             0
         };
-        let stored = Stored {
+        let stored = StoredObject {
             bytes: bytes.clone(),
             epoch,
         };
         let (resource, is_removed) = (&kind.shelf, false);
-        let is_redefined = &**resource == DEFINITIONS && self.is_redefined(key, &object);
-        self.record(resource, key, stored, is_removed);
-        if is_redefined {
-            self.define(&object);
+        let has_crd_changed = &**resource == CRD_RESOURCE && self.has_crd_changed(key, &object);
+        self.record_change(resource, key, stored, is_removed);
+        if has_crd_changed {
+            self.register_crd(&object);
         }
         bytes
     }
 
     /// Removes an object and returns its last state.
     fn remove(&mut self, kind: &Kind, key: &str, mut object: Value) -> Bytes {
-        let bytes = self.next_version(&mut object);
-        let stored = Stored {
+        let bytes = self.encode_with_next_version(&mut object);
+        let stored = StoredObject {
             bytes: bytes.clone(),
             epoch: kind.epoch,
         };
         let (resource, is_removed) = (&kind.shelf, true);
-        self.record(resource, key, stored, is_removed);
-        if &**resource == DEFINITIONS {
+        self.record_change(resource, key, stored, is_removed);
+        if &**resource == CRD_RESOURCE {
             // Stop serving the kinds that this CRD defined.
             self.registry.replace(key, Vec::new());
         }
@@ -320,39 +328,45 @@ impl Store {
     }
 
     /// Writes or removes an object, and queues the change for watches and for the disk.
-    fn record(&mut self, resource: &Arc<str>, key: &str, stored: Stored, is_removed: bool) {
+    fn record_change(
+        &mut self,
+        resource: &Arc<str>,
+        key: &str,
+        stored: StoredObject,
+        is_removed: bool,
+    ) {
         let revision = self.revision;
         let object = (!is_removed).then(|| stored.bytes.clone());
-        let for_all = self
+        let wakes_all_watches = self
             .collections
             .entry(Arc::clone(resource))
             .or_insert_with(|| Collection::new(self.opened_revision))
             .record(revision, key.into(), stored, is_removed, self.limits);
-        self.changes.push(ObjectChange {
+        self.pending_changes.push(ObjectChange {
             revision,
             shelf: Arc::clone(resource),
             key: key.into(),
             object,
-            for_all,
+            for_all: wakes_all_watches,
         });
     }
 
     /// Returns whether a CRD's spec or conditions have changed. Only then must watches of its kinds end and stored
     /// objects be checked again.
-    fn is_redefined(&self, key: &str, object: &Value) -> bool {
-        let old = self.stored_definition(key).unwrap_or_default();
-        let differs = |pointer: &str| old.pointer(pointer) != object.pointer(pointer);
+    fn has_crd_changed(&self, key: &str, crd: &Value) -> bool {
+        let old = self.stored_crd(key).unwrap_or_default();
+        let differs = |pointer: &str| old.pointer(pointer) != crd.pointer(pointer);
         differs("/spec") || differs("/status/conditions")
     }
 
     /// Registers the kinds that a CRD defines, so that they are served. If the CRD is not `Established`, none are.
-    fn define(&mut self, object: &Value) {
-        let Some(resource) = definition::resource_name(object) else {
+    fn register_crd(&mut self, crd: &Value) {
+        let Some(resource) = definition::resource_name(crd) else {
             return;
         };
         let epoch = self.registry.next_epoch();
-        let kinds = if definition::is_established(object) {
-            definition::defined_kinds(object, epoch).unwrap_or_default()
+        let kinds = if definition::is_established(crd) {
+            definition::defined_kinds(crd, epoch).unwrap_or_default()
         } else {
             Vec::new()
         };
@@ -392,7 +406,7 @@ fn decode(bytes: &Bytes) -> Value {
 
 /// Returns a stored object in its storage version. If the CRD has changed since the write (the epochs differ), the
 /// object is pruned and defaulted by the current schema.
-fn decode_stored(kind: &Kind, stored: &Stored) -> Value {
+fn decode_stored(kind: &Kind, stored: &StoredObject) -> Value {
     let mut object = decode(&stored.bytes);
     if kind.is_custom() && kind.epoch != stored.epoch {
         kind.schema.prune(&mut object);
@@ -402,7 +416,7 @@ fn decode_stored(kind: &Kind, stored: &Stored) -> Value {
 }
 
 /// Returns a stored object in the API version of `kind`.
-fn decode_for_client(kind: &Kind, stored: &Stored) -> Value {
+fn decode_for_client(kind: &Kind, stored: &StoredObject) -> Value {
     let mut object = decode_stored(kind, stored);
     if kind.is(BuiltIn::Event) {
         strategy::to_events_group(&mut object);
@@ -416,18 +430,33 @@ fn decode_for_client(kind: &Kind, stored: &Stored) -> Value {
 
 /// Returns whether the stored bytes can be sent without conversion. This needs the storage version, and a CRD that is
 /// unchanged since the write (same epoch). Events of `events.k8s.io` are always converted from the core group's form.
-fn is_served_as_stored(kind: &Kind, stored: &Stored) -> bool {
+fn is_served_as_stored(kind: &Kind, stored: &StoredObject) -> bool {
     let is_same_schema = kind.epoch == stored.epoch && kind.version == kind.storage_version;
     is_same_schema && !kind.is(BuiltIn::Event)
 }
 
 /// Returns a stored object as JSON in the API version of `kind`. If the object is stored in exactly this form, the
 /// stored bytes are shared and not copied.
-fn encode_for_client(kind: &Kind, stored: &Stored) -> Bytes {
+fn encode_for_client(kind: &Kind, stored: &StoredObject) -> Bytes {
     if is_served_as_stored(kind, stored) {
         stored.bytes.clone()
     } else {
         encode(&decode_for_client(kind, stored))
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    DeleteOptions as Delete, FieldValidation as Fields, ListOptions as List, RequestContext as At,
+    WriteOptions as Write,
+};
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Store {
+    pub fn prepare(&mut self, context: &RequestContext) {
+        self.create_default_namespaces(context);
     }
 }
 

@@ -75,7 +75,7 @@ fn cell(column: &Column, object: &Value, now: Millis) -> Value {
         ColumnSource::Name => object.field("metadata").field("name").clone(),
         ColumnSource::Age => {
             let created = object.pointer("/metadata/creationTimestamp");
-            created.map_or_else(|| json!("<unknown>"), |created| age(created, now))
+            created.map_or_else(|| json!("<unknown>"), |created| age_cell(created, now))
         }
         ColumnSource::Path(path) => match path.first(object) {
             None | Some(Value::Null) => Value::Null,
@@ -97,7 +97,7 @@ fn cell(column: &Column, object: &Value, now: Millis) -> Value {
             .iter()
             .filter_map(|path| path.first(object))
             .find(|value| value.is_string())
-            .map_or_else(|| json!("<unknown>"), |value| age(value, now)),
+            .map_or_else(|| json!("<unknown>"), |value| age_cell(value, now)),
         ColumnSource::Reference(path) => {
             let reference = path.first(object).unwrap_or(&Value::Null);
             let (kind, name) = (reference.text("kind"), reference.text("name"));
@@ -121,7 +121,7 @@ fn typed_cell(type_: &str, value: &Value, now: Millis) -> Value {
             .map_or(Value::Null, Value::from),
         "number" => value.as_f64().map_or(Value::Null, Value::from),
         "boolean" => value.as_bool().map_or(Value::Null, Value::from),
-        "date" => age(value, now),
+        "date" => age_cell(value, now),
         _ => value
             .as_str()
             .map_or_else(|| json!(value.to_string()), |text| json!(text)),
@@ -129,7 +129,7 @@ fn typed_cell(type_: &str, value: &Value, now: Millis) -> Value {
 }
 
 /// Returns how long ago a time was, shortened as `k8s.io/apimachinery/pkg/util/duration` does.
-fn age(value: &Value, now: Millis) -> Value {
+fn age_cell(value: &Value, now: Millis) -> Value {
     let Some(Ok(then)) = value.as_str().map(str::parse::<Timestamp>) else {
         return json!("<invalid>");
     };

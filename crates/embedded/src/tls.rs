@@ -64,7 +64,7 @@ impl Error {
 #[derive(Debug)]
 pub(super) struct Identity {
     /// Certificate of the CA that clients must trust, as PEM.
-    pub(super) authority: String,
+    pub(super) ca_certificate: String,
     certificate: String,
     key: SecretString,
     pub(super) token: SecretString,
@@ -92,7 +92,7 @@ impl Identity {
             fs::read_to_string(&path).map_err(|source| Error::file("read", &path, source))
         };
         Ok(Self {
-            authority: read("ca.crt")?,
+            ca_certificate: read("ca.crt")?,
             certificate: read("tls.crt")?,
             key: read("tls.key")?.into(),
             token: read("token")?.trim().to_owned().into(),
@@ -103,25 +103,25 @@ impl Identity {
     /// Generates a self-signed CA, a server certificate for localhost, and a random bearer token. Nothing is written:
     /// `folder` is kept only for error messages.
     fn make(folder: PathBuf) -> Result<Self, Error> {
-        let mut authority = CertificateParams::default();
-        authority
+        let mut ca_params = CertificateParams::default();
+        ca_params
             .distinguished_name
             .push(DnType::CommonName, "zen-fabric embedded API");
-        authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
-        let mut server = CertificateParams::new(HOST_NAMES.map(str::to_owned).to_vec())?;
-        server
+        ca_params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        ca_params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        let ca = CertifiedIssuer::self_signed(ca_params, KeyPair::generate()?)?;
+        let mut server_params = CertificateParams::new(HOST_NAMES.map(str::to_owned).to_vec())?;
+        server_params
             .distinguished_name
             .push(DnType::CommonName, "localhost");
-        server.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        server.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        server.use_authority_key_identifier_extension = true;
+        server_params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        server_params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+        server_params.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate()?;
-        let certificate = server.signed_by(&key, &authority)?;
+        let certificate = server_params.signed_by(&key, &ca)?;
         let random: [u8; 32] = rand::random();
         Ok(Self {
-            authority: authority.pem(),
+            ca_certificate: ca.pem(),
             certificate: certificate.pem(),
             key: key.serialize_pem().into(),
             token: URL_SAFE_NO_PAD.encode(random).into(),
@@ -133,7 +133,7 @@ impl Identity {
         make_dir(folder).map_err(|source| Error::file("make the folder", folder, source))?;
         // Write the token last: if it exists, all the others do.
         for (name, text) in [
-            ("ca.crt", self.authority.as_str()),
+            ("ca.crt", self.ca_certificate.as_str()),
             ("tls.crt", self.certificate.as_str()),
             ("tls.key", self.key.expose_secret()),
             ("token", self.token.expose_secret()),

@@ -28,7 +28,7 @@ pub(super) fn metadata_only(object: &Bytes) -> Value {
 }
 
 /// Returns an object without `apiVersion` and `kind`, as lists of built-in kinds hold it.
-pub(super) fn without_type(object: &Bytes) -> Value {
+pub(super) fn without_type_meta(object: &Bytes) -> Value {
     let mut value: Value = serde_json::from_slice(object).unwrap_or_default();
     value.unset("apiVersion");
     value.unset("kind");

@@ -16,7 +16,10 @@ use super::{
     meta,
     patch::Patch,
     refusal::{FieldError, Refusal},
-    store::{Action, AsOf, Delete, Fields, List, Request, Subresource, Target, Write},
+    store::{
+        Action, AsOf, DeleteOptions, FieldValidation, ListOptions, Request, Subresource, Target,
+        WriteOptions,
+    },
     value::ValueExt as _,
 };
 
@@ -105,29 +108,29 @@ impl ParsedRequest {
     /// The request is invalid. The status is 400, 404, 405, 406 or 415, depending on the mistake.
     pub(super) fn parse(head: &Parts, body: &[u8]) -> Result<Self, Refusal> {
         let (method, uri, headers) = (&head.method, &head.uri, &head.headers);
-        let mut parts: Vec<&str> = uri.path().split('/').collect();
-        parts.retain(|part| !part.is_empty());
-        match parts.as_slice() {
+        let mut segments: Vec<&str> = uri.path().split('/').collect();
+        segments.retain(|part| !part.is_empty());
+        match segments.as_slice() {
             ["version"] => return Ok(Self::Version),
             ["livez" | "readyz" | "healthz", ..] => return Ok(Self::Health),
             ["openapi", rest @ ..] => return parse_open_api(rest, headers).map(Self::OpenApi),
             _ => {}
         }
-        if let Some(discovery) = parse_discovery(&parts, headers) {
+        if let Some(discovery) = parse_discovery(&segments, headers) {
             return if *method == Method::GET {
                 Ok(Self::Discovery(discovery))
             } else {
                 Err(Refusal::method_not_allowed())
             };
         }
-        let target = parse_target(&parts)?;
+        let target = parse_target(&segments)?;
         let query = Query::parse(uri.query().unwrap_or_default());
-        let rows = match query.get("includeObject") {
+        let row_content = match query.get("includeObject") {
             Some("Object") => RowContent::Object,
             Some("None") => RowContent::Nothing,
             Some(_) | None => RowContent::Metadata,
         };
-        let form = response_form(headers, rows)?;
+        let form = response_form(headers, row_content)?;
         if *method == Method::GET && query.flag("watch") {
             return parse_watch(target, &query).map(|watch| Self::Watch(Box::new(watch), form));
         }
@@ -157,29 +160,29 @@ impl ParsedRequest {
     }
 }
 
-fn parse_open_api(parts: &[&str], headers: &HeaderMap) -> Result<OpenApi, Refusal> {
-    let protobuf =
+fn parse_open_api(segments: &[&str], headers: &HeaderMap) -> Result<OpenApi, Refusal> {
+    let wants_protobuf =
         accepted_types(headers).any(|media_type| media_type.contains("proto-openapi.spec.v2"));
-    match *parts {
-        ["v2"] if protobuf => Ok(OpenApi::V2InProtobuf),
+    match *segments {
+        ["v2"] if wants_protobuf => Ok(OpenApi::V2InProtobuf),
         ["v2"] => Ok(OpenApi::V2),
         ["v3"] => Ok(OpenApi::V3Index),
         ["v3", "api", version] => Ok(OpenApi::V3(String::new(), version.into())),
         ["v3", "apis", group, version] => Ok(OpenApi::V3(group.into(), version.into())),
-        _ => Err(Refusal::no_page()),
+        _ => Err(Refusal::unknown_path()),
     }
 }
 
 /// Returns the discovery document that the segments of a URL path ask for; `None` if it is no discovery path.
-fn parse_discovery(parts: &[&str], headers: &HeaderMap) -> Option<Discovery> {
-    let aggregated = accepted_types(headers).any(|media_type| {
+fn parse_discovery(segments: &[&str], headers: &HeaderMap) -> Option<Discovery> {
+    let wants_aggregated = accepted_types(headers).any(|media_type| {
         media_type.contains("as=APIGroupDiscoveryList")
             && media_type.contains("v=v2")
             && !media_type.contains("v2beta1")
     });
-    match *parts {
-        ["api"] if aggregated => Some(Discovery::Aggregated { core: true }),
-        ["apis"] if aggregated => Some(Discovery::Aggregated { core: false }),
+    match *segments {
+        ["api"] if wants_aggregated => Some(Discovery::Aggregated { core: true }),
+        ["apis"] if wants_aggregated => Some(Discovery::Aggregated { core: false }),
         ["api"] => Some(Discovery::Core),
         ["apis"] => Some(Discovery::Groups),
         ["api", version] => Some(Discovery::Version(String::new(), version.into())),
@@ -190,11 +193,11 @@ fn parse_discovery(parts: &[&str], headers: &HeaderMap) -> Option<Discovery> {
 }
 
 /// Parses the segments of a URL path into the resource, and the object, that a request is for.
-fn parse_target(parts: &[&str]) -> Result<Target, Refusal> {
-    let (group, version, rest) = match parts {
+fn parse_target(segments: &[&str]) -> Result<Target, Refusal> {
+    let (group, version, rest) = match segments {
         ["api", version, rest @ ..] => ("", *version, rest),
         ["apis", group, version, rest @ ..] => (*group, *version, rest),
-        _ => return Err(Refusal::no_page()),
+        _ => return Err(Refusal::unknown_path()),
     };
     let (namespace, rest) = match rest {
         // The path names a namespace itself, or one of its subresources.
@@ -202,12 +205,12 @@ fn parse_target(parts: &[&str]) -> Result<Target, Refusal> {
         ["namespaces", namespace, rest @ ..] => (Some(*namespace), rest),
         rest => (None, rest),
     };
-    let (plural, name, part) = match rest {
+    let (plural, name, subresource) = match rest {
         [plural] => (*plural, None, Subresource::Whole),
         [plural, name] => (*plural, Some(*name), Subresource::Whole),
         [plural, name, "status"] => (*plural, Some(*name), Subresource::Status),
         [plural, name, "finalize"] => (*plural, Some(*name), Subresource::Finalize),
-        _ => return Err(Refusal::no_page()),
+        _ => return Err(Refusal::unknown_path()),
     };
     Ok(Target {
         group: group.to_owned(),
@@ -215,7 +218,7 @@ fn parse_target(parts: &[&str]) -> Result<Target, Refusal> {
         plural: plural.to_owned(),
         namespace: namespace.map(percent_decode),
         name: name.map(percent_decode),
-        part,
+        part: subresource,
     })
 }
 
@@ -249,17 +252,17 @@ fn parse_action(
         ("GET", Some(_)) => Ok(Action::Get(query.number("resourceVersion")?)),
         ("GET", None) => parse_list(query).map(Action::List),
         ("POST", _) => {
-            let (object, write) = parse_write(query, "CreateOptions", headers, body)?;
-            Ok(Action::Create(object, write))
+            let (object, options) = parse_write(query, "CreateOptions", headers, body)?;
+            Ok(Action::Create(object, options))
         }
         ("PUT", Some(_)) => {
-            let (object, write) = parse_write(query, "UpdateOptions", headers, body)?;
-            Ok(Action::Update(object, write))
+            let (object, options) = parse_write(query, "UpdateOptions", headers, body)?;
+            Ok(Action::Update(object, options))
         }
         ("PATCH", Some(_)) => {
             let patch = Patch::read(content_type(headers), body)?;
-            let write = parse_write_options(query, "PatchOptions")?;
-            Ok(Action::Patch(patch, write))
+            let options = parse_write_options(query, "PatchOptions")?;
+            Ok(Action::Patch(patch, options))
         }
         ("DELETE", Some(_)) => parse_delete(query, headers, body).map(Action::Delete),
         ("DELETE", None) => Ok(Action::DeleteCollection(
@@ -270,7 +273,7 @@ fn parse_action(
     }
 }
 
-fn parse_list(query: &Query) -> Result<List, Refusal> {
+fn parse_list(query: &Query) -> Result<ListOptions, Refusal> {
     let version = query.number("resourceVersion")?;
     let limit = query.number("limit")?.unwrap_or(0);
     let as_of = match (version, query.get("resourceVersionMatch")) {
@@ -288,7 +291,7 @@ fn parse_list(query: &Query) -> Result<List, Refusal> {
         (Some(version), None) if version > 0 && limit > 0 => AsOf::Exactly(version),
         (Some(version), _) => AsOf::NotOlderThan(version),
     };
-    Ok(List {
+    Ok(ListOptions {
         labels: query.text("labelSelector"),
         fields: query.text("fieldSelector"),
         limit: usize::try_from(limit).unwrap_or(usize::MAX),
@@ -303,20 +306,20 @@ fn bad_version_match(why: &str) -> Refusal {
 }
 
 /// Parses the query of a write. `options_kind`, such as `CreateOptions`, is named in errors.
-fn parse_write_options(query: &Query, options_kind: &str) -> Result<Write, Refusal> {
-    let fields = match query.get("fieldValidation") {
-        None | Some("" | "Warn") => Fields::Warn,
-        Some("Strict") => Fields::Strict,
-        Some("Ignore") => Fields::Ignore,
+fn parse_write_options(query: &Query, options_kind: &str) -> Result<WriteOptions, Refusal> {
+    let field_validation = match query.get("fieldValidation") {
+        None | Some("" | "Warn") => FieldValidation::Warn,
+        Some("Strict") => FieldValidation::Strict,
+        Some("Ignore") => FieldValidation::Ignore,
         Some(other) => {
             let allowed = ["Ignore", "Strict", "Warn"].map(str::to_owned);
             let error = FieldError::not_supported("fieldValidation", &other.into(), &allowed);
             return Err(Refusal::bad_option(options_kind, error));
         }
     };
-    Ok(Write {
+    Ok(WriteOptions {
         dry_run: parse_dry_run(query, options_kind)?,
-        fields,
+        fields: field_validation,
         repeated: Vec::new(),
     })
 }
@@ -334,7 +337,7 @@ fn parse_dry_run(query: &Query, options_kind: &str) -> Result<bool, Refusal> {
 }
 
 /// Parses the `DeleteOptions` of a request: preconditions from the body, and `dryRun` from the body or the query.
-fn parse_delete(query: &Query, headers: &HeaderMap, body: &[u8]) -> Result<Delete, Refusal> {
+fn parse_delete(query: &Query, headers: &HeaderMap, body: &[u8]) -> Result<DeleteOptions, Refusal> {
     let options: Value = if body.is_empty() {
         Value::Null
     } else {
@@ -343,7 +346,7 @@ fn parse_delete(query: &Query, headers: &HeaderMap, body: &[u8]) -> Result<Delet
     };
     let text = |pointer: &str| options.pointer(pointer)?.as_str().map(str::to_owned);
     let dry_run_in_body = options.items("dryRun").iter().any(|mode| mode == "All");
-    Ok(Delete {
+    Ok(DeleteOptions {
         dry_run: dry_run_in_body || parse_dry_run(query, "DeleteOptions")?,
         uid: text("/preconditions/uid"),
         version: text("/preconditions/resourceVersion"),
@@ -356,8 +359,14 @@ fn parse_write(
     options_kind: &str,
     headers: &HeaderMap,
     body: &[u8],
-) -> Result<(Value, Write), Refusal> {
-    let write = parse_write_options(query, options_kind)?;
-    let (object, repeated) = parse_body(headers, body)?;
-    Ok((object, Write { repeated, ..write }))
+) -> Result<(Value, WriteOptions), Refusal> {
+    let options = parse_write_options(query, options_kind)?;
+    let (object, repeated_fields) = parse_body(headers, body)?;
+    Ok((
+        object,
+        WriteOptions {
+            repeated: repeated_fields,
+            ..options
+        },
+    ))
 }

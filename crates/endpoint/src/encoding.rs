@@ -152,17 +152,21 @@ fn zstd_window_size(frame: &[u8]) -> Option<u64> {
     let (descriptor, rest) = frame.get(4..)?.split_first()?;
     // Without the single-segment flag, the next byte has the window size as exponent and mantissa.
     if descriptor & 0x20 == 0 {
-        let window = rest.first()?;
-        let base = 1_u64 << (10 + (window >> 3));
-        return Some(base + base / 8 * u64::from(window & 7));
+        let window_byte = rest.first()?;
+        let base = 1_u64 << (10 + (window_byte >> 3));
+        return Some(base + base / 8 * u64::from(window_byte & 7));
     }
-    let dictionary = [0, 1, 2, 4].get(usize::from(descriptor & 3))?;
-    let length = [1, 2, 4, 8].get(usize::from(descriptor >> 6))?;
+    let dictionary_id_len = [0, 1, 2, 4].get(usize::from(descriptor & 3))?;
+    let size_field_len = [1, 2, 4, 8].get(usize::from(descriptor >> 6))?;
     let mut size = [0; 8];
-    size.get_mut(..*length)?
-        .copy_from_slice(rest.get(*dictionary..dictionary + length)?);
+    size.get_mut(..*size_field_len)?
+        .copy_from_slice(rest.get(*dictionary_id_len..dictionary_id_len + size_field_len)?);
     let size = u64::from_le_bytes(size);
-    Some(if *length == 2 { size + 256 } else { size })
+    Some(if *size_field_len == 2 {
+        size + 256
+    } else {
+        size
+    })
 }
 
 #[cfg(test)]

@@ -22,14 +22,14 @@ const JSON: &str = "application/json";
 
 /// Response to a provider's validation request. Its status is 200.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Greeting {
+pub struct HandshakeReply {
     pub content_type: &'static str,
     pub body: String,
     /// Headers of this response in addition to those that every response has.
     pub headers: Vec<(HeaderName, String)>,
 }
 
-impl Greeting {
+impl HandshakeReply {
     pub fn text(body: &str) -> Self {
         Self {
             content_type: TEXT,
@@ -90,13 +90,20 @@ pub const fn provider_habits(provider: Handshake) -> Habits {
 /// Returns whether the sender repeats a request only after a 5xx. After a 429 or a 408, it would drop the event.
 pub fn needs_5xx(handshake: Option<Handshake>, headers: &HeaderMap) -> bool {
     // These headers identify Amazon SNS and Bitbucket Cloud. Bitbucket Data Center sends neither, and never retries.
-    let senders = ["x-amz-sns-message-type", "x-hook-uuid"];
-    handshake == Some(Handshake::Okta) || senders.iter().any(|name| headers.contains_key(*name))
+    let sender_headers = ["x-amz-sns-message-type", "x-hook-uuid"];
+    handshake == Some(Handshake::Okta)
+        || sender_headers
+            .iter()
+            .any(|name| headers.contains_key(*name))
 }
 
 /// Answers a provider's validation request that comes without a signature. `rate` is the endpoint's rate limit,
 /// which the answer may name.
-pub fn answer_unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> Option<Greeting> {
+pub fn answer_unsigned(
+    handshake: Handshake,
+    head: &Parts,
+    rate: RateLimit,
+) -> Option<HandshakeReply> {
     let parameter = |name: &str| {
         let pairs = body::pairs(head.uri.query().unwrap_or_default())?;
         let (_, value) = pairs.into_iter().find(|(key, _)| key == name)?;
@@ -107,26 +114,26 @@ pub fn answer_unsigned(handshake: Handshake, head: &Parts, rate: RateLimit) -> O
         Handshake::Meta if head.method == Method::GET => {
             let is_subscribe = parameter("hub.mode").as_deref() == Some("subscribe");
             let challenge = parameter("hub.challenge")?;
-            is_subscribe.then(|| Greeting::text(&challenge))
+            is_subscribe.then(|| HandshakeReply::text(&challenge))
         }
         Handshake::MicrosoftGraph if head.method == Method::POST => {
-            parameter("validationToken").map(|token| Greeting::text(&token))
+            parameter("validationToken").map(|token| HandshakeReply::text(&token))
         }
         Handshake::Okta if head.method == Method::GET => {
             let challenge = header_text(&head.headers, "x-okta-verification-challenge")?;
             is_safe_challenge(challenge)
-                .then(|| Greeting::json(&json!({ "verification": challenge })))
+                .then(|| HandshakeReply::json(&json!({ "verification": challenge })))
         }
-        Handshake::Trello if head.method == Method::HEAD => Some(Greeting::text("")),
+        Handshake::Trello if head.method == Method::HEAD => Some(HandshakeReply::text("")),
         Handshake::Bitbucket => {
             let event = header_text(&head.headers, "x-event-key")?;
             let is_ping = head.method == Method::POST && event == "diagnostics:ping";
-            is_ping.then(|| Greeting::text(""))
+            is_ping.then(|| HandshakeReply::text(""))
         }
         // <https://github.com/cloudevents/spec/blob/main/cloudevents/http-webhook.md#4-abuse-protection>
         Handshake::CloudEvents | Handshake::EventGrid if head.method == Method::OPTIONS => {
             let origin = header_text(&head.headers, "webhook-request-origin")?;
-            is_safe_challenge(origin).then(|| Greeting::cloudevents_permission(origin, rate))
+            is_safe_challenge(origin).then(|| HandshakeReply::cloudevents_permission(origin, rate))
         }
         Handshake::Meta
         | Handshake::MicrosoftGraph
@@ -149,7 +156,7 @@ pub fn is_unsigned_validation(handshake: Option<Handshake>, headers: &HeaderMap)
 
 /// A provider's validation request that comes in a body, before the provider sends events.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Question {
+pub enum Challenge {
     /// Slack expects its challenge back in the response.
     Slack(String),
     /// Zoom expects its token back, and the token's HMAC under the key that Zoom shares with the endpoint.
@@ -161,28 +168,28 @@ pub enum Question {
 }
 
 /// Returns the provider's validation request that a body contains. `None`: the request is an event.
-pub fn parse_question(handshake: Handshake, headers: &HeaderMap, body: &[u8]) -> Option<Question> {
+pub fn parse_question(handshake: Handshake, headers: &HeaderMap, body: &[u8]) -> Option<Challenge> {
     match handshake {
         Handshake::Slack => {
-            let message: SlackQuestion = serde_json::from_slice(if_small(body)?).ok()?;
+            let message: SlackChallenge = serde_json::from_slice(if_small(body)?).ok()?;
             let is_challenge =
                 message.r#type == "url_verification" && is_safe_challenge(&message.challenge);
-            is_challenge.then_some(Question::Slack(message.challenge))
+            is_challenge.then_some(Challenge::Slack(message.challenge))
         }
         Handshake::Zoom => {
-            let message: ZoomQuestion = serde_json::from_slice(if_small(body)?).ok()?;
+            let message: ZoomChallenge = serde_json::from_slice(if_small(body)?).ok()?;
             let token = message.payload.plain_token;
             let is_challenge =
                 message.event == "endpoint.url_validation" && is_safe_challenge(&token);
-            is_challenge.then_some(Question::Zoom(token))
+            is_challenge.then_some(Challenge::Zoom(token))
         }
         Handshake::Github => {
-            (header_text(headers, "x-github-event") == Some("ping")).then_some(Question::Ping)
+            (header_text(headers, "x-github-event") == Some("ping")).then_some(Challenge::Ping)
         }
         Handshake::EventGrid if is_unsigned_validation(Some(handshake), headers) => {
-            let [message]: [GridQuestion; 1] = serde_json::from_slice(if_small(body)?).ok()?;
+            let [message]: [GridChallenge; 1] = serde_json::from_slice(if_small(body)?).ok()?;
             let code = message.data.validation_code;
-            is_safe_challenge(&code).then_some(Question::EventGrid(code))
+            is_safe_challenge(&code).then_some(Challenge::EventGrid(code))
         }
         Handshake::Meta
         | Handshake::MicrosoftGraph
@@ -194,40 +201,42 @@ pub fn parse_question(handshake: Handshake, headers: &HeaderMap, body: &[u8]) ->
     }
 }
 
-impl Question {
+impl Challenge {
     /// Returns the response to a validation request that needs no signature.
-    pub fn unsigned_answer(&self) -> Option<Greeting> {
+    pub fn unsigned_answer(&self) -> Option<HandshakeReply> {
         let Self::EventGrid(code) = self else {
             return None;
         };
-        Some(Greeting::json(&json!({ "validationResponse": code })))
+        Some(HandshakeReply::json(&json!({ "validationResponse": code })))
     }
 
     /// Returns the response to a signed validation request. `None`: Zoom expects a signed token, and none of the
     /// `verifiers` can sign it.
-    pub fn answer(&self, verifiers: &[Verifier], request: Request<'_>) -> Option<Greeting> {
+    pub fn answer(&self, verifiers: &[Verifier], request: Request<'_>) -> Option<HandshakeReply> {
         match self {
-            Self::Ping => Some(Greeting::text("")),
+            Self::Ping => Some(HandshakeReply::text("")),
             Self::EventGrid(_) => self.unsigned_answer(),
-            Self::Slack(challenge) => Some(Greeting::json(&json!({ "challenge": challenge }))),
+            Self::Slack(challenge) => {
+                Some(HandshakeReply::json(&json!({ "challenge": challenge })))
+            }
             Self::Zoom(token) => {
-                let mut entries = verifiers.iter();
-                let encrypted = entries.find_map(|entry| entry.respond(request, token))?;
+                let mut candidates = verifiers.iter();
+                let encrypted = candidates.find_map(|verifier| verifier.respond(request, token))?;
                 let body = json!({ "plainToken": token, "encryptedToken": encrypted });
-                Some(Greeting::json(&body))
+                Some(HandshakeReply::json(&body))
             }
         }
     }
 }
 
 #[derive(Deserialize)]
-struct SlackQuestion {
+struct SlackChallenge {
     r#type: String,
     challenge: String,
 }
 
 #[derive(Deserialize)]
-struct ZoomQuestion {
+struct ZoomChallenge {
     event: String,
     payload: ZoomPayload,
 }
@@ -239,7 +248,7 @@ struct ZoomPayload {
 }
 
 #[derive(Deserialize)]
-struct GridQuestion {
+struct GridChallenge {
     data: GridData,
 }
 
@@ -277,7 +286,11 @@ mod tests {
     };
 
     /// Returns the answer to a request with this method and target, such as `GET /h`.
-    fn answer(handshake: Handshake, line: &str, headers: &[(&str, &str)]) -> Option<Greeting> {
+    fn answer(
+        handshake: Handshake,
+        line: &str,
+        headers: &[(&str, &str)],
+    ) -> Option<HandshakeReply> {
         let (method, target) = line.split_once(' ').unwrap();
         let mut request = http::Request::builder().method(method).uri(target);
         for (name, value) in headers {
@@ -352,7 +365,7 @@ mod tests {
         let question = parse_question(EventGrid, &headers, body).unwrap();
         let answer = question.unsigned_answer().unwrap();
         assert_eq!(answer.body, r#"{"validationResponse":"512d38b6"}"#);
-        assert_eq!(Question::Ping.unsigned_answer(), None);
+        assert_eq!(Challenge::Ping.unsigned_answer(), None);
     }
 
     #[test]
@@ -376,9 +389,9 @@ mod tests {
         let zoom = r#"{"event":"endpoint.url_validation","payload":{"plainToken":"qgg8vlvZRS6U"}}"#;
         let mut headers = HeaderMap::new();
         for (handshake, body, question) in [
-            (Slack, slack, Some(Question::Slack("3eZbrw1a".into()))),
+            (Slack, slack, Some(Challenge::Slack("3eZbrw1a".into()))),
             (Slack, r#"{"type":"event_callback"}"#, None),
-            (Zoom, zoom, Some(Question::Zoom("qgg8vlvZRS6U".into()))),
+            (Zoom, zoom, Some(Challenge::Zoom("qgg8vlvZRS6U".into()))),
             (Zoom, slack, None),
             (Github, "{}", None),
         ] {
@@ -387,6 +400,6 @@ mod tests {
         }
         headers.insert("x-github-event", "ping".parse().unwrap());
         let parsed = parse_question(Github, &headers, b"{}");
-        assert_eq!(parsed, Some(Question::Ping));
+        assert_eq!(parsed, Some(Challenge::Ping));
     }
 }

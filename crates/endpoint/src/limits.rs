@@ -37,12 +37,12 @@ impl Quota {
     /// Checks whether the rate limit allows a request at `now`. `full_at` is the time at which the whole burst is
     /// available again. Returns its new value, or else how long to wait. All times are in nanoseconds.
     fn admit(self, full_at: u64, now: u64) -> Result<u64, Duration> {
-        let next = full_at.max(now).saturating_add(self.interval_nanos);
-        let debt = next.saturating_sub(now);
-        if debt > self.burst_nanos {
-            Err(Duration::from_nanos(debt - self.burst_nanos))
+        let next_full_at = full_at.max(now).saturating_add(self.interval_nanos);
+        let refill_nanos = next_full_at.saturating_sub(now);
+        if refill_nanos > self.burst_nanos {
+            Err(Duration::from_nanos(refill_nanos - self.burst_nanos))
         } else {
-            Ok(next)
+            Ok(next_full_at)
         }
     }
 
@@ -130,7 +130,7 @@ const EVICTION_SAMPLE: usize = 16;
 /// Longest time for which a client address can be made to wait because of failed requests. Thousands of requests
 /// may fail at the same moment, and each of them counts. But many clients may share the address, and must not be
 /// refused for long because of one of them.
-const MAX_DEBT: Duration = Duration::from_mins(1);
+const MAX_PENALTY: Duration = Duration::from_mins(1);
 
 /// Rate limits for failed requests, by client address. Only requests that failed a check count, because providers
 /// send all of their traffic from few addresses.
@@ -218,10 +218,10 @@ impl Addresses {
             self.len.fetch_add(1, Relaxed);
         }
         let full_at = shard.entry(key).or_default();
-        let max_backlog = self.quota.burst_nanos.saturating_add(nanos(MAX_DEBT));
-        let latest = now.saturating_add(max_backlog);
-        let next = now.max(*full_at).saturating_add(self.quota.interval_nanos);
-        *full_at = next.min(latest);
+        let max_refill_nanos = self.quota.burst_nanos.saturating_add(nanos(MAX_PENALTY));
+        let max_full_at = now.saturating_add(max_refill_nanos);
+        let next_full_at = now.max(*full_at).saturating_add(self.quota.interval_nanos);
+        *full_at = next_full_at.min(max_full_at);
     }
 
     /// Forgets an address's failed requests, except those that count only at the endpoints of one tenant.
@@ -322,7 +322,7 @@ mod tests {
             addresses.charge(CLIENT, T0);
         }
         let wait = addresses.check(CLIENT, T0).unwrap_err();
-        assert_eq!(wait, MAX_DEBT + Duration::from_millis(500));
+        assert_eq!(wait, MAX_PENALTY + Duration::from_millis(500));
         assert!(addresses.check(CLIENT, T0 + wait).is_ok());
     }
 

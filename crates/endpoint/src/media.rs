@@ -26,7 +26,7 @@ pub fn check(endpoint: &Endpoint, headers: &HeaderMap) -> Result<(), Problem> {
     let problem =
         Kind::UnsupportedMediaType.because(format!("Content-Type must be one of: {accepted}"));
     let sent_types: Vec<_> = headers.get_all(CONTENT_TYPE).iter().map(quoted).collect();
-    Err(problem.inside(format!(
+    Err(problem.with_operator_note(format!(
         "Content-Type is {}, and the endpoint's contentTypes are {accepted}",
         sent_types.join(" and ")
     )))
@@ -41,12 +41,12 @@ pub fn media_type(headers: &HeaderMap) -> Option<&str> {
         return Some(JSON);
     };
     let first = first.to_str().ok()?;
-    let same = |other: &HeaderValue| {
+    let is_same_type = |other: &HeaderValue| {
         let other = other.to_str().ok().and_then(media::essence);
         let essences = media::essence(first).zip(other);
         essences.is_some_and(|(first, other)| first.eq_ignore_ascii_case(other))
     };
-    values.all(same).then_some(first)
+    values.all(is_same_type).then_some(first)
 }
 
 /// Returns the media type that is assumed if a request names none. Such senders, Argo CD among them, send JSON.

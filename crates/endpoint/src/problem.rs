@@ -356,15 +356,19 @@ impl Problem {
 
     /// Adds an explanation that only the operator sees, in the log and in the Ingestor's status.
     #[must_use]
-    pub fn inside(self, detail: impl Into<Cow<'static, str>>) -> Self {
+    pub fn with_operator_note(self, detail: impl Into<Cow<'static, str>>) -> Self {
         let reason = self.kind.label();
-        self.told(reason, detail)
+        self.with_operator_reason(reason, detail)
     }
 
     /// Adds an explanation that only the operator sees, under another `reason` than the label of the problem's
     /// kind. This is for cases in which that label would suggest the wrong remedy.
     #[must_use]
-    pub fn told(mut self, reason: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
+    pub fn with_operator_reason(
+        mut self,
+        reason: &'static str,
+        detail: impl Into<Cow<'static, str>>,
+    ) -> Self {
         self.inside = Some(Box::new(Inside {
             reason,
             detail: detail.into(),
@@ -406,6 +410,20 @@ impl Problem {
         // Strings and numbers always serialize.
         serde_json::to_writer(&mut text, &document).unwrap_or_default();
         text
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Problem {
+    #[must_use]
+    pub fn inside(self, detail: impl Into<Cow<'static, str>>) -> Self {
+        self.with_operator_note(detail)
+    }
+
+    #[must_use]
+    pub fn told(self, reason: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
+        self.with_operator_reason(reason, detail)
     }
 }
 

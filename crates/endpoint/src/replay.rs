@@ -20,7 +20,7 @@ pub const MAX_KEY: usize = 255;
 /// Prefix of an event's id if the sender gives it in an unsigned header, and signs another id for each delivery.
 /// Only the signed id tells whether a delivery is repeated. Otherwise, somebody could send a captured request again
 /// as a new event, with another value in the unsigned header.
-const EVENT_ORIGIN: &str = "event";
+const EVENT_NAME_ORIGIN: &str = "event";
 
 /// How an endpoint recognizes repeated deliveries.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,7 +81,7 @@ pub fn delivery(
     let key = key_for_id(ingestor, origin, &id);
     // Some senders sign a new id for each retry, and name the event in a header. That name becomes the event's id.
     let event_name = scheme_header(accepted.event_name)?;
-    let (origin, id) = event_name.map_or((origin, &*id), |name| (EVENT_ORIGIN, name));
+    let (origin, id) = event_name.map_or((origin, &*id), |name| (EVENT_NAME_ORIGIN, name));
     Ok(Delivery {
         event_id: [origin, "/", id].concat().into(),
         key: Some(key),
@@ -92,11 +92,15 @@ pub fn delivery(
 /// another region has verified. The event's id is the same in every region, but the key belongs to this region's
 /// Ingestor.
 #[must_use]
-pub fn recognised(ingestor: &IngestorUid, event_id: &Arc<str>, headers: &HeaderMap) -> Delivery {
+pub fn handed_over_delivery(
+    ingestor: &IngestorUid,
+    event_id: &Arc<str>,
+    headers: &HeaderMap,
+) -> Delivery {
     let nonce = headers.get(zen::NONCE).and_then(|id| id.to_str().ok());
     // An id is `<origin>/<id>`, or has no origin and no key. A named event gets its key from the signed nonce.
     let key = match (event_id.split_once('/'), nonce) {
-        (Some((EVENT_ORIGIN, _)), Some(nonce)) => Some(key_for_id(ingestor, zen::NAME, nonce)),
+        (Some((EVENT_NAME_ORIGIN, _)), Some(nonce)) => Some(key_for_id(ingestor, zen::NAME, nonce)),
         (Some((origin, id)), _) => Some(key_for_id(ingestor, origin, id)),
         (None, _) => None,
     };
@@ -146,7 +150,7 @@ pub fn changed(policy: &Policy, accepted: &Accepted<'_>, delivery: &Delivery) ->
 #[must_use]
 pub fn with_body(ingestor: &IngestorUid, event_id: &str, payload: &PayloadDigest) -> Delivery {
     let origin = event_id.split_once('/').map_or("", |(origin, _)| origin);
-    let event_id = names::apart(event_id, &payload.0);
+    let event_id = names::with_payload_suffix(event_id, &payload.0);
     let fields = [
         ingestor.0.as_bytes(),
         origin.as_bytes(),
@@ -185,6 +189,10 @@ fn id_header<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a
         ))),
     }
 }
+
+/// Name of [`handed_over_delivery`] in earlier releases.
+#[doc(hidden)]
+pub use handed_over_delivery as recognised;
 
 #[cfg(test)]
 mod tests {
@@ -293,7 +301,7 @@ mod tests {
         let bare = identify(&zen("nonce-1"), &[]);
         assert_eq!((&*bare.event_id, bare.key), ("zen/nonce-1", first.key));
         let nonce = header_map(&[("x-zen-nonce", "nonce-1")]);
-        assert_eq!(recognised(&uid(), &first.event_id, &nonce), first);
+        assert_eq!(handed_over_delivery(&uid(), &first.event_id, &nonce), first);
         let twice = header_map(&[("x-idempotency-key", "a"); 2]);
         assert!(identify_by(true, &zen("nonce-1"), &twice).is_err());
     }
@@ -334,9 +342,12 @@ mod tests {
         let named = identify(&github, &[("x-github-delivery", "d/1")]);
         let generated = identify_by(false, &github, &none).unwrap();
         for delivery in [&named, &generated, &signed] {
-            assert_eq!(recognised(&uid(), &delivery.event_id, &none), *delivery);
+            assert_eq!(
+                handed_over_delivery(&uid(), &delivery.event_id, &none),
+                *delivery
+            );
         }
-        let elsewhere = recognised(&IngestorUid("uid-2".into()), &named.event_id, &none);
+        let elsewhere = handed_over_delivery(&IngestorUid("uid-2".into()), &named.event_id, &none);
         assert_ne!(elsewhere.key, named.key, "an Ingestor has its own keys");
     }
 

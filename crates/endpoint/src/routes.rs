@@ -70,7 +70,7 @@ pub enum State {
         /// Headers with signatures and keys that a request must not have twice.
         security: Vec<HeaderName>,
         /// Entries of the endpoint's `auth` whose keys can't be used at present.
-        absent: Absent,
+        absent: UnusableAuth,
         /// Rules that turn accepted events into Observations (the Ingestor's decision spec).
         spec: Spec,
         /// Limits that the endpoint shares with the other endpoints of its namespace.
@@ -83,13 +83,13 @@ pub enum State {
 /// Recognizes requests that can't be verified at present, because they need an entry of `auth` whose keys can't be
 /// used.
 #[derive(Debug, Default)]
-pub struct Absent {
+pub struct UnusableAuth {
     /// Headers with the signature, key or password that the entries of `auth` without usable keys need.
     headers: Vec<HeaderName>,
     has_mtls: bool,
 }
 
-impl Absent {
+impl UnusableAuth {
     /// Adds an entry of `auth` whose keys can't be used now, to recognize requests that only it could verify.
     pub fn add(&mut self, auth: &Auth) {
         if let Some(scheme) = Descriptor::find(auth) {
@@ -230,14 +230,14 @@ impl Table {
 
     /// Returns the route of an Ingestor with `spec.placement`, to which other regions may hand over events.
     #[must_use]
-    pub fn placed(&self, namespace: &str, name: &str) -> Option<&Arc<Route>> {
+    pub fn find_by_ingestor(&self, namespace: &str, name: &str) -> Option<&Arc<Route>> {
         self.get(&name_key(namespace, name))
     }
 
     /// Returns whether clients are asked for a TLS certificate. Some programs then ask their user, so this happens
     /// only if an endpoint needs it.
     #[must_use]
-    pub const fn asks_clients(&self) -> bool {
+    pub const fn wants_client_certs(&self) -> bool {
         self.mtls_routes > 0
     }
 
@@ -312,7 +312,7 @@ impl Spec {
 }
 
 /// Prefix of the URL path of every endpoint. The namespace follows it.
-const HOOKS: &str = "/hooks/";
+const HOOKS_PREFIX: &str = "/hooks/";
 
 /// Returns the key by which events from other regions find an endpoint in the routing table. It contains a space,
 /// so it never equals a path.
@@ -323,12 +323,28 @@ fn name_key(namespace: &str, name: &str) -> Arc<str> {
 /// Returns the URL path of an endpoint.
 #[must_use]
 pub fn path(namespace: &str, path: &str) -> Arc<str> {
-    format!("{HOOKS}{namespace}/{path}").into()
+    format!("{HOOKS_PREFIX}{namespace}/{path}").into()
 }
 
 /// Returns the namespace in the URL path of an endpoint, whether or not there is such an endpoint. Empty: none.
 #[must_use]
 pub fn namespace_of(path: &str) -> &str {
-    let rest = path.strip_prefix(HOOKS).unwrap_or_default();
+    let rest = path.strip_prefix(HOOKS_PREFIX).unwrap_or_default();
     rest.split_once('/').map_or("", |(namespace, _)| namespace)
+}
+
+/// Name of [`UnusableAuth`] in earlier releases.
+#[doc(hidden)]
+pub use UnusableAuth as Absent;
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Table {
+    pub fn placed(&self, namespace: &str, name: &str) -> Option<&Arc<Route>> {
+        self.find_by_ingestor(namespace, name)
+    }
+
+    pub const fn asks_clients(&self) -> bool {
+        self.wants_client_certs()
+    }
 }

@@ -12,7 +12,7 @@ use super::shared::Shared;
 
 impl Backlog for Shared {
     fn is_ours(&self, ingestor: &IngestorUid) -> bool {
-        self.is_gate_open() && self.epoch(Bucket::of(ingestor)).is_some()
+        self.is_write_gate_open() && self.epoch(Bucket::of(ingestor)).is_some()
     }
 
     fn buckets(&self) -> usize {
@@ -30,7 +30,7 @@ impl Backlog for Shared {
             let mut oldest: Option<Millis> = None;
             for log in self.logs.all_unless_missing(logs, self.clock.instant())? {
                 // An unclaimed or unreachable journal may hold events of any age, so the answer is unknown.
-                let claimed = log.claimed(Bucket::of(ingestor))?;
+                let claimed = log.claimed_bucket(Bucket::of(ingestor))?;
                 let accepted_at = claimed.subscription.oldest(ingestor).await.ok()?;
                 oldest = oldest.into_iter().chain(accepted_at).min();
             }
@@ -51,15 +51,19 @@ impl Backlog for Shared {
             let Some(log) = logs.into_iter().find(|log| log.id == record.log) else {
                 return true;
             };
-            let Some(claimed) = log.claimed(Bucket::of(&ingestor)) else {
+            let Some(claimed) = log.claimed_bucket(Bucket::of(&ingestor)) else {
                 return false;
             };
-            let after = record.position.0.checked_sub(1).map(Position);
+            let previous_position = record.position.0.checked_sub(1).map(Position);
             let limit = FetchLimit {
                 records: NonZeroU32::MIN,
                 bytes: 1,
             };
-            let Ok(fetched) = claimed.subscription.fetch(&ingestor, after, limit).await else {
+            let Ok(fetched) = claimed
+                .subscription
+                .fetch(&ingestor, previous_position, limit)
+                .await
+            else {
                 return false;
             };
             let next = fetched.records.first();

@@ -12,7 +12,7 @@ use prometheus::{
 use super::shared::Shared;
 use api::{
     condition::Reason,
-    ingestor::{Endpoint, State, shut_out},
+    ingestor::{Endpoint, State, refusing_endpoints},
 };
 
 /// Maximum number of closed endpoints that the metric names. This limits its time series.
@@ -28,12 +28,12 @@ pub(super) struct ClosedEndpoints {
 
 impl ClosedEndpoints {
     pub(super) fn new(shared: &Arc<Shared>) -> prometheus::Result<Self> {
-        let (shared, descriptor) = (Arc::downgrade(shared), gauge()?);
+        let (shared, descriptor) = (Arc::downgrade(shared), new_gauge()?);
         Ok(Self { shared, descriptor })
     }
 }
 
-fn gauge() -> prometheus::Result<IntGaugeVec> {
+fn new_gauge() -> prometheus::Result<IntGaugeVec> {
     let help = "1 for each endpoint that is closed and used to accept events, or any if none is open; 100 at most.";
     let options = Opts::new("engine_closed_endpoint", help);
     IntGaugeVec::new(options, &["namespace", "ingestor", "reason"])
@@ -41,18 +41,20 @@ fn gauge() -> prometheus::Result<IntGaugeVec> {
 
 /// Builds a series for each closed endpoint that senders rely on, up to [`MAX_LABELLED`].
 fn closed_series(endpoints: Vec<Endpoint>) -> Vec<MetricFamily> {
-    let Ok(gauge) = gauge() else {
+    let Ok(gauge) = new_gauge() else {
         return Vec::new();
     };
     // Endpoints that only lack a gateway are left out: the gateways' own metrics show that outage.
-    let unserved = Reason::GatewayUnavailable.as_str();
+    let no_gateway = Reason::GatewayUnavailable.as_str();
     let to_labels = |endpoint: Endpoint| match endpoint.state {
-        State::Closed { reason, .. } if reason != unserved => {
+        State::Closed { reason, .. } if reason != no_gateway => {
             Some([endpoint.namespace, endpoint.ingestor, reason])
         }
         State::Open | State::Pending | State::Closed { .. } => None,
     };
-    let closed = shut_out(endpoints).into_iter().filter_map(to_labels);
+    let closed = refusing_endpoints(endpoints)
+        .into_iter()
+        .filter_map(to_labels);
     for labels in closed.take(MAX_LABELLED) {
         gauge.with_label_values(&labels).set(1);
     }

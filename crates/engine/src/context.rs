@@ -63,13 +63,14 @@ impl Ownership for Shared {
     }
 
     fn may_write(&self) -> bool {
-        self.is_gate_open()
+        self.is_write_gate_open()
     }
 
     /// Returns the reachable gateways in whose journals this core has claimed the bucket.
     fn gateways(&self, bucket: Bucket) -> Vec<Arc<dyn Gateway>> {
         let logs = self.logs.all().into_iter();
-        let serving = logs.filter(|log| log.claimed(bucket).is_some() && !log.is_unreachable());
+        let serving =
+            logs.filter(|log| log.claimed_bucket(bucket).is_some() && !log.is_unreachable());
         serving.map(|log| log as _).collect()
     }
 }
@@ -89,7 +90,7 @@ impl Gateway for Log {
         clock: &'a dyn Clock,
     ) -> BoxFuture<'a, Result<BatchCounts, NotTaken>> {
         async move {
-            let appended = self.track(clock, self.intake.append_all(batch)).await;
+            let appended = self.track_call(clock, self.intake.append_all(batch)).await;
             if appended.is_ok() {
                 self.mark_answered(clock.instant());
             }

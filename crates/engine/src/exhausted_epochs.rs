@@ -23,7 +23,7 @@ use coordination::names::REACHABLE;
 const REPEAT_EVERY: Duration = Duration::from_mins(50);
 
 /// Wait after an Event that the API server didn't accept.
-const RETRY: Duration = Duration::from_mins(1);
+const RETRY_AFTER: Duration = Duration::from_mins(1);
 
 const NOTE: &str = "status.owner has the highest possible epoch, so this status can't be written any more. Events are still processed. Delete this Ingestor and create it again.";
 
@@ -54,7 +54,11 @@ impl ExhaustedEpochs {
             "its status.owner has the highest possible epoch, so its status can't be written any more: delete it and create it again"
         );
         let publish = events.warn(&ingestor, "EpochExhausted", "WriteStatus", NOTE);
-        let wait = if publish.await { REPEAT_EVERY } else { RETRY };
+        let wait = if publish.await {
+            REPEAT_EVERY
+        } else {
+            RETRY_AFTER
+        };
         self.muted_until.insert(uid.clone(), now + wait);
     }
 }
@@ -65,8 +69,9 @@ pub(super) fn is_exhausted(ingestor: &Ingestor, holder: &str, epoch: Epoch) -> b
     let status = ingestor.status.as_ref();
     let owner = status.and_then(|status| status.owner.as_ref());
     owner.is_some_and(|owner| {
-        let stored = u64::try_from(owner.epoch).unwrap_or_default();
-        let fences_us = stored > epoch.0 || (stored == epoch.0 && owner.holder != holder);
-        stored >= REACHABLE && fences_us
+        let stored_epoch = u64::try_from(owner.epoch).unwrap_or_default();
+        let fences_us =
+            stored_epoch > epoch.0 || (stored_epoch == epoch.0 && owner.holder != holder);
+        stored_epoch >= REACHABLE && fences_us
     })
 }

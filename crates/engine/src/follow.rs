@@ -26,7 +26,7 @@ use super::{
 
 /// How long to collect newly owned buckets, so that one call claims all of them in a journal. Buckets that
 /// are taken over together are announced one after the other within microseconds.
-const GATHER_CLAIMS: Duration = Duration::from_millis(1);
+const CLAIM_BATCH_DELAY: Duration = Duration::from_millis(1);
 
 type Claiming = BoxFuture<'static, (Vec<Claim>, Result<Vec<Fenced>, SubscriptionError>)>;
 
@@ -77,13 +77,13 @@ struct Subscriber<'a> {
     log: &'a Arc<Log>,
     tasks: &'a Tasks,
     session: Session,
-    claiming: Option<Claiming>,
+    claim_in_flight: Option<Claiming>,
     /// Ingestors with new events whose bucket is still being claimed. Their queues start after the answer.
     awaiting_claim: HashSet<IngestorUid>,
     /// True if this core may own buckets that it still has to claim in the journal.
     has_unclaimed: bool,
-    /// Time until which more buckets are collected before the next claim; see [`GATHER_CLAIMS`].
-    gather_until: Option<Instant>,
+    /// Time until which more buckets are collected before the next claim; see [`CLAIM_BATCH_DELAY`].
+    batch_claims_until: Option<Instant>,
     /// Earliest time to ask the journal again for the events of more buckets, after an error or a refusal.
     retry_at: Option<Instant>,
 }
@@ -95,10 +95,10 @@ impl<'a> Subscriber<'a> {
             log,
             tasks,
             session,
-            claiming: None,
+            claim_in_flight: None,
             awaiting_claim: HashSet::new(),
             has_unclaimed: true,
-            gather_until: None,
+            batch_claims_until: None,
             retry_at: None,
         }
     }
@@ -114,17 +114,21 @@ impl<'a> Subscriber<'a> {
         let error_at_end = loop {
             let now = self.shared.clock.instant();
             self.retry_at = self.retry_at.filter(|at| *at > now);
-            self.gather_until = self.gather_until.filter(|at| *at > now);
+            self.batch_claims_until = self.batch_claims_until.filter(|at| *at > now);
             self.start_claim(*gate.borrow_and_update());
             let may_ask = self.retry_at.is_none();
             let is_listed = self.shared.ingestors.is_complete();
             let takes_events = !self.shared.draining.is_cancelled();
-            let timer = self.retry_at.into_iter().chain(self.gather_until).min();
+            let timer = self
+                .retry_at
+                .into_iter()
+                .chain(self.batch_claims_until)
+                .min();
             let outcome = tokio::select! {
                 biased;
                 () = self.log.detached.cancelled() => break None,
                 () = self.session.closed.cancelled() => break None,
-                (claims, answer) = optional(&mut self.claiming) => self.on_claims_answered(&claims, answer),
+                (claims, answer) = optional(&mut self.claim_in_flight) => self.on_claims_answered(&claims, answer),
                 uids = &mut ready, if may_ask && is_listed && takes_events => {
                     ready = subscription.ready();
                     uids.map(|uids| self.on_new_events(uids))
@@ -154,8 +158,8 @@ impl<'a> Subscriber<'a> {
     /// Schedules a claim of buckets after a short delay, so that buckets gained together go into one request.
     fn schedule_claim(&mut self) {
         self.has_unclaimed = true;
-        let until = self.shared.clock.instant() + GATHER_CLAIMS;
-        self.gather_until.get_or_insert(until);
+        let until = self.shared.clock.instant() + CLAIM_BATCH_DELAY;
+        self.batch_claims_until.get_or_insert(until);
     }
 
     /// Claims the owned buckets that are still unclaimed in the journal, if this core may write now.
@@ -163,8 +167,8 @@ impl<'a> Subscriber<'a> {
         if self.log.take_claim_delay() && self.retry_at.is_none() {
             self.retry_at = Some(self.shared.clock.instant() + self.shared.retry_delay());
         }
-        let must_wait = self.gather_until.is_some() || self.retry_at.is_some();
-        if !self.has_unclaimed || !is_gate_open || must_wait || self.claiming.is_some() {
+        let must_wait = self.batch_claims_until.is_some() || self.retry_at.is_some();
+        if !self.has_unclaimed || !is_gate_open || must_wait || self.claim_in_flight.is_some() {
             return;
         }
         self.has_unclaimed = false;
@@ -178,7 +182,7 @@ impl<'a> Subscriber<'a> {
             let answer = subscription.claim(claims.clone()).await;
             (claims, answer)
         };
-        self.claiming = Some(claim.boxed());
+        self.claim_in_flight = Some(claim.boxed());
     }
 
     /// Records the journal's answer to `claims`, and starts the queues of the Ingestors that waited for it.
@@ -224,20 +228,20 @@ impl<'a> Subscriber<'a> {
 
     /// Wakes the Ingestor's queue for this journal, or spawns it. Requires that its bucket is claimed here.
     fn start_queue(&mut self, uid: IngestorUid) {
-        let Some(claimed) = self.log.claimed(Bucket::of(&uid)) else {
+        let Some(claimed) = self.log.claimed_bucket(Bucket::of(&uid)) else {
             // Without a claim in flight, the bucket was just released, and its next owner gets the events.
-            if self.claiming.is_some() {
+            if self.claim_in_flight.is_some() {
                 self.awaiting_claim.insert(uid);
             }
             return;
         };
-        if self.shared.slots.wake(&uid, &claimed) {
+        if self.shared.running_queues.wake(&uid, &claimed) {
             return;
         }
         let Some(permit) = QueuePermit::begin(self.shared, claimed) else {
             return;
         };
-        if let Some((permit, wake_up)) = self.shared.slots.register(&uid, permit) {
+        if let Some((permit, wake_up)) = self.shared.running_queues.register(&uid, permit) {
             let queue = contain::run(Arc::clone(self.shared), uid, permit, wake_up);
             self.tasks.spawn_contained("engine: queue", queue);
         }

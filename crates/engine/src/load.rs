@@ -10,14 +10,14 @@ use std::{
 
 use base::Bucket;
 
-use self::rates::Load;
+use self::rates::BucketLoads;
 use super::{metrics::set_gauge, shared::Shared};
 
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 
 /// Measures the event rate of each owned bucket once a second, and reports the loads for balancing between cores.
 pub(super) async fn run(shared: Arc<Shared>) -> ! {
-    let mut load = Load::default();
+    let mut load = BucketLoads::default();
     let mut last_counts: BTreeMap<Bucket, u64> = BTreeMap::new();
     let (mut counted_version, mut ingestors) = (None, BTreeMap::new());
     let changes = shared.ingestors.changes();
@@ -30,13 +30,13 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
         }
         let tenures = shared.tenures();
         set_gauge(&shared.metrics.owned, tenures.len());
-        let mut finished = BTreeMap::new();
+        let mut newly_finished = BTreeMap::new();
         for bucket in tenures.keys().copied() {
-            let total = shared.finished_in(bucket);
+            let total = shared.finished_count(bucket);
             let before = last_counts.insert(bucket, total).unwrap_or(total);
-            finished.insert(bucket, total.saturating_sub(before));
+            newly_finished.insert(bucket, total.saturating_sub(before));
         }
-        if let Some(loads) = load.measure(shared.clock.instant(), &finished, &ingestors) {
+        if let Some(loads) = load.measure(shared.clock.instant(), &newly_finished, &ingestors) {
             shared.with_owned(|owned| owned.queue_load_notice(loads));
         }
     }
@@ -51,7 +51,7 @@ impl Shared {
         }
     }
 
-    fn finished_in(&self, bucket: Bucket) -> u64 {
+    fn finished_count(&self, bucket: Bucket) -> u64 {
         let count = self.finished_by_bucket.get(usize::from(bucket.0));
         count.map_or(0, |count| count.load(Ordering::Relaxed))
     }

@@ -57,7 +57,7 @@ pub(super) struct Log {
     session: Mutex<Option<Session>>,
     claimed_buckets: RwLock<HashMap<Bucket, Arc<ClaimedBucket>>>,
     reachability: Mutex<Reachability>,
-    delays_claim: AtomicBool,
+    must_delay_claim: AtomicBool,
 }
 
 /// An open subscription to a gateway's journal.
@@ -110,7 +110,7 @@ impl Log {
             session: Mutex::new(None),
             claimed_buckets: RwLock::default(),
             reachability: Mutex::default(),
-            delays_claim: AtomicBool::new(false),
+            must_delay_claim: AtomicBool::new(false),
         }
     }
 
@@ -133,7 +133,11 @@ impl Log {
     }
 
     /// Awaits a call to the journal and counts it as pending, so that a hanging journal is noticed. Not for long polls.
-    pub(super) async fn track<T>(&self, clock: &dyn Clock, call: impl Future<Output = T>) -> T {
+    pub(super) async fn track_call<T>(
+        &self,
+        clock: &dyn Clock,
+        call: impl Future<Output = T>,
+    ) -> T {
         self.reachability.lock().call_began(clock.instant());
         let _pending = PendingCall(self);
         call.await
@@ -159,14 +163,14 @@ impl Log {
 
     /// Asks for a delay before the next claim, since the journal has refused one without naming a newer owner.
     pub(super) fn delay_next_claim(&self) {
-        self.delays_claim.store(true, Ordering::Relaxed);
+        self.must_delay_claim.store(true, Ordering::Relaxed);
     }
 
     pub(super) fn take_claim_delay(&self) -> bool {
-        self.delays_claim.swap(false, Ordering::Relaxed)
+        self.must_delay_claim.swap(false, Ordering::Relaxed)
     }
 
-    pub(super) fn claimed(&self, bucket: Bucket) -> Option<Arc<ClaimedBucket>> {
+    pub(super) fn claimed_bucket(&self, bucket: Bucket) -> Option<Arc<ClaimedBucket>> {
         self.claimed_buckets.read().get(&bucket).cloned()
     }
 

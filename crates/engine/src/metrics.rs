@@ -38,7 +38,7 @@ pub struct Metrics {
     /// Number of unfinished events that this core could process now. Events of Ingestors that are paused, at their
     /// `maxPerMinute`, or stopped by failed writes don't count.
     pub due: IntGauge,
-    late: Gauge,
+    oldest_due_age: Gauge,
     /// Number of writes to the API server under way.
     pub in_flight: IntGauge,
     /// Maximum number of writes to the API server that may be under way at once. It follows the server's load.
@@ -89,7 +89,7 @@ impl Metrics {
                 "engine_due_events",
                 "Accepted events without an end that more cores could work on: those of Ingestors that aren't paused, at their maxPerMinute, or held.",
             )?,
-            late: add.put(Gauge::new(
+            oldest_due_age: add.put(Gauge::new(
                 "engine_due_seconds",
                 "How long ago the first of the due events was accepted; 0 if there is none.",
             )?)?,
@@ -172,7 +172,7 @@ impl Metrics {
     }
 
     /// Counts a failed write to the API server after which other writes have to wait, by the reason of the failure.
-    pub fn holding(&self, reason: HoldReason) {
+    pub fn count_hold(&self, reason: HoldReason) {
         self.holds.with_label_values(&[reason.as_str()]).inc();
     }
 
@@ -183,16 +183,24 @@ impl Metrics {
     }
 
     /// Sets the age of the oldest event that this core could process now: its Ingestor isn't paused, limited or held.
-    pub fn late(&self, by: Duration) {
-        self.late.set(by.as_secs_f64());
+    pub fn late(&self, age: Duration) {
+        self.oldest_due_age.set(age.as_secs_f64());
     }
 
     /// Records the time between the acceptance of an event and its visible Observation.
-    pub fn visible(&self, after: Duration) {
-        self.end_to_end.observe(after.as_secs_f64());
+    pub fn visible(&self, latency: Duration) {
+        self.end_to_end.observe(latency.as_secs_f64());
     }
 }
 
 pub(crate) fn set_gauge(gauge: &IntGauge, value: impl TryInto<i64>) {
     gauge.set(value.try_into().unwrap_or(i64::MAX));
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Metrics {
+    pub fn holding(&self, reason: HoldReason) {
+        self.count_hold(reason);
+    }
 }

@@ -63,7 +63,7 @@ pub(super) enum Action {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Owned {
+pub(super) struct OwnedBuckets {
     holder: Option<Holder>,
     buckets: Buckets,
     /// Journals with an open subscription, each with that subscription's number.
@@ -89,7 +89,7 @@ pub(super) struct ClaimRejection {
     pub(super) is_unexplained: bool,
 }
 
-impl Owned {
+impl OwnedBuckets {
     pub(super) const fn holder(&self) -> Option<&Holder> {
         self.holder.as_ref()
     }
@@ -201,7 +201,9 @@ impl Owned {
             let epoch = state.epoch;
             let previous = match state.claims.get(&log) {
                 None => None,
-                Some(ClaimState::Accepted(accepted)) if *accepted < epoch => Some(*accepted),
+                Some(ClaimState::Accepted(accepted_epoch)) if *accepted_epoch < epoch => {
+                    Some(*accepted_epoch)
+                }
                 Some(
                     ClaimState::Accepted(_) | ClaimState::Pending { .. } | ClaimState::Refused,
                 ) => continue,
@@ -266,26 +268,28 @@ impl Owned {
     /// Returns `Begin` for a granted first claim, and `Stop` if no claim remains or the bucket isn't wanted any more.
     fn on_claim_not_refused(&mut self, log: LogId, claim: &Claim, granted: bool) -> Option<Action> {
         let bucket = claim.bucket;
-        let Some(previous) = self.pending_claim(log, claim) else {
+        let Some(previous_epoch) = self.pending_claim(log, claim) else {
             // The bucket was dropped meanwhile. If it is owned again by now, it is claimed again.
             return Some(Action::Stop(log, bucket));
         };
         let state = self.buckets.get_mut(&bucket)?;
-        let epoch = if granted { claim.epoch } else { previous };
-        let is_wanted = state.releasing.is_none() || previous.is_some();
+        let epoch = if granted { claim.epoch } else { previous_epoch };
+        let is_wanted = state.releasing.is_none() || previous_epoch.is_some();
         let Some(epoch) = epoch.filter(|_| is_wanted) else {
             state.claims.remove(&log);
             return Some(Action::Stop(log, bucket));
         };
         state.claims.insert(log, ClaimState::Accepted(epoch));
-        previous.is_none().then_some(Action::Begin(log, bucket))
+        previous_epoch
+            .is_none()
+            .then_some(Action::Begin(log, bucket))
     }
 
     /// Handles a journal's refusal of a claim or commit, and stops the bucket's work in that journal. `fenced` names
     /// the owner that the journal knows. Unless that one is newer, a bucket that is still wanted is claimed again.
     pub(super) fn on_fenced(&mut self, log: LogId, fenced: &Fenced) -> ClaimRejection {
         let bucket = fenced.bucket;
-        let is_superseded = self.note_stored_owner(bucket, fenced.epoch, &fenced.holder);
+        let is_superseded = self.report_if_superseded(bucket, fenced.epoch, &fenced.holder);
         let Some(state) = self.buckets.get_mut(&bucket) else {
             return ClaimRejection::default();
         };
@@ -317,7 +321,7 @@ impl Owned {
 
     /// Returns whether the owner stored in a journal or a status supersedes this core. If so, queues a `Fenced` notice
     /// for the coordination, once for each such owner.
-    pub(super) fn note_stored_owner(
+    pub(super) fn report_if_superseded(
         &mut self,
         bucket: Bucket,
         epoch: Epoch,

@@ -19,7 +19,7 @@ use journal::{Claim, Fenced, Subscription, SubscriptionError};
 
 use super::{
     log::{ClaimedBucket, Log, Session},
-    owned::{Action, Notice, Owned, Tenure},
+    owned::{Action, Notice, OwnedBuckets, Tenure},
     shared::Shared,
 };
 
@@ -30,7 +30,7 @@ const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(2);
 
 impl Shared {
     /// Changes the state of the owned buckets, and carries out the steps that `change` returns.
-    fn update_owned(&self, change: impl FnOnce(&mut Owned) -> Vec<Action>) {
+    fn update_owned(&self, change: impl FnOnce(&mut OwnedBuckets) -> Vec<Action>) {
         self.with_owned(|owned| {
             let actions = change(owned);
             self.execute(owned, actions);
@@ -38,7 +38,7 @@ impl Shared {
     }
 
     /// Calls `change` under the lock of the owned buckets, and wakes the task that sends notices if any are queued.
-    pub(super) fn with_owned<T>(&self, change: impl FnOnce(&mut Owned) -> T) -> T {
+    pub(super) fn with_owned<T>(&self, change: impl FnOnce(&mut OwnedBuckets) -> T) -> T {
         let mut owned = self.owned.lock();
         let result = change(&mut owned);
         if owned.has_notice() {
@@ -48,7 +48,7 @@ impl Shared {
     }
 
     /// Begins, drains or stops the work on buckets as `actions` say, and releases stopped buckets in their journals.
-    fn execute(&self, owned: &mut Owned, actions: Vec<Action>) {
+    fn execute(&self, owned: &mut OwnedBuckets, actions: Vec<Action>) {
         let mut actions = VecDeque::from(actions);
         let mut released: BTreeMap<LogId, Vec<Bucket>> = BTreeMap::new();
         while let Some(action) = actions.pop_front() {
@@ -67,7 +67,7 @@ impl Shared {
                     }
                 }
                 Action::Drain(..) => {
-                    let claimed = log.claimed(bucket);
+                    let claimed = log.claimed_bucket(bucket);
                     if let Some(claimed) = &claimed {
                         claimed.draining.cancel();
                     }
@@ -90,7 +90,7 @@ impl Shared {
         }
     }
 
-    pub(super) fn wake_logs(&self) {
+    pub(super) fn wake_subscribers(&self) {
         for log in self.logs.all() {
             log.claims_changed.notify_one();
         }
@@ -106,14 +106,14 @@ impl Shared {
                 session.closed.cancel();
             }
         }
-        self.wake_logs();
+        self.wake_subscribers();
     }
 
     /// Changes the state of each bucket, and then carries out the steps for all of them.
     pub(super) fn update_each<T: Copy>(
         &self,
         buckets: &[T],
-        mut change: impl FnMut(&mut Owned, T) -> Vec<Action>,
+        mut change: impl FnMut(&mut OwnedBuckets, T) -> Vec<Action>,
     ) {
         self.update_owned(|owned| {
             let actions = buckets.iter().flat_map(|bucket| change(owned, *bucket));
@@ -175,18 +175,20 @@ impl Shared {
         log: &Log,
         session: &Session,
         claims: &[Claim],
-        answer: Option<&[Fenced]>,
+        refused: Option<&[Fenced]>,
     ) {
-        for fenced in answer.into_iter().flatten() {
+        for fenced in refused.into_iter().flatten() {
             self.metrics.fenced.inc();
             info!(log = %log.id, %fenced, "a log refuses to hand a bucket over");
             // The journal refused although its owner has a lower epoch. The claim is repeated after a delay.
-            let asked = claims.iter().find(|claim| claim.bucket == fenced.bucket);
-            if asked.is_some_and(|claim| claim.epoch > Some(fenced.epoch)) {
+            let sent_claim = claims.iter().find(|claim| claim.bucket == fenced.bucket);
+            if sent_claim.is_some_and(|claim| claim.epoch > Some(fenced.epoch)) {
                 log.delay_next_claim();
             }
         }
-        self.update_owned(|owned| owned.on_claims_answered(log.id, session.number, claims, answer));
+        self.update_owned(|owned| {
+            owned.on_claims_answered(log.id, session.number, claims, refused)
+        });
     }
 
     /// Handles a journal's refusal to store results of this core, or its notice that another core owns a bucket.
@@ -210,7 +212,7 @@ impl Shared {
     pub(super) fn on_queues_ended(&self, claimed: &Arc<ClaimedBucket>) {
         let (log, bucket) = (claimed.log.id, claimed.bucket);
         self.update_owned(|owned| {
-            let current = claimed.log.claimed(bucket);
+            let current = claimed.log.claimed_bucket(bucket);
             let is_current = current.is_some_and(|current| Arc::ptr_eq(&current, claimed));
             if is_current && claimed.is_idle() {
                 owned.on_queues_ended(log, bucket)

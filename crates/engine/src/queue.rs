@@ -7,6 +7,7 @@
 //!  all items of a record have their end ──ended──▶ journal ──committed──▶ gone
 //! ```
 
+mod earlier_names;
 mod open;
 mod pass;
 
@@ -31,7 +32,7 @@ use decide::{
 /// Namespace in which an Ingestor's Observations are written. If it is deleted and another one gets its name, the
 /// new one gets none of them: it may belong to somebody else.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Home {
+pub struct TargetNamespace {
     pub namespace: Box<str>,
     /// UID of the namespace when the event was accepted. A later namespace of the same name has another one.
     pub uid: Box<str>,
@@ -47,7 +48,7 @@ pub struct Work {
     pub payload: PayloadDigest,
     /// True if a repetition of the event may have another body: see [`names::is_rewritten`].
     pub is_rewritten: bool,
-    pub home: Arc<Home>,
+    pub home: Arc<TargetNamespace>,
     pub item: Arc<Item>,
 }
 
@@ -90,7 +91,7 @@ pub struct Window {
     /// Names of the Observations that must not be written yet, each with the time from which on they may.
     delayed: BTreeSet<(Instant, Arc<str>)>,
     /// Outcomes of finished events that haven't been taken for a commit yet.
-    ended: Vec<Ended>,
+    outcomes: Vec<Ended>,
     skipped: Skipped,
     items: usize,
     bytes: usize,
@@ -127,23 +128,25 @@ impl Window {
     pub fn admit(
         &mut self,
         record: &Record,
-        home: &Arc<Home>,
+        home: &Arc<TargetNamespace>,
         verdicts: Vec<Verdict>,
         bytes: usize,
     ) {
         let position = record.id.position;
-        if self.records.contains_key(&position) || self.skipped.skips(position, &verdicts) {
+        if self.records.contains_key(&position)
+            || self.skipped.skip_if_overtaking(position, &verdicts)
+        {
             return;
         }
-        let mut pending = OpenRecord::new(record, bytes);
+        let mut open_record = OpenRecord::new(record, bytes);
         let is_rewritten = names::is_rewritten(&record.event);
         for verdict in verdicts {
             match verdict {
-                Verdict::Filtered { .. } => pending.items.filtered += 1,
-                Verdict::Dead(letter) => pending.add_dead_letter(letter),
+                Verdict::Filtered { .. } => open_record.item_counts.filtered += 1,
+                Verdict::Dead(letter) => open_record.add_dead_letter(letter),
                 Verdict::Write(item) => {
-                    pending.writes += 1;
-                    pending.unfinished_writes += 1;
+                    open_record.writes += 1;
+                    open_record.unfinished_writes += 1;
                     self.enqueue(Work {
                         id: ItemId {
                             record: record.id,
@@ -158,10 +161,10 @@ impl Window {
                 }
             }
         }
-        self.items += pending.writes;
+        self.items += open_record.writes;
         self.bytes += bytes;
-        let is_finished = pending.unfinished_writes == 0;
-        self.records.insert(position, pending);
+        let is_finished = open_record.unfinished_writes == 0;
+        self.records.insert(position, open_record);
         if is_finished {
             self.finish_record(position);
         }
@@ -173,16 +176,16 @@ impl Window {
         if self.records.contains_key(&position) {
             return;
         }
-        let mut pending = OpenRecord::new(record, 0);
-        pending.items.deduplicated = u32::try_from(items).unwrap_or(u32::MAX);
-        self.records.insert(position, pending);
+        let mut open_record = OpenRecord::new(record, 0);
+        open_record.item_counts.deduplicated = u32::try_from(items).unwrap_or(u32::MAX);
+        self.records.insert(position, open_record);
         self.finish_record(position);
     }
 
     /// Keeps the identity of an event's request until its commit, to recognise a copy in another gateway.
     pub fn keep_delivery(&mut self, position: Position, delivery: Delivery) {
-        if let Some(pending) = self.records.get_mut(&position) {
-            pending.delivery = Some(delivery);
+        if let Some(open_record) = self.records.get_mut(&position) {
+            open_record.delivery = Some(delivery);
         }
     }
 
@@ -205,7 +208,12 @@ impl Window {
 
     /// Takes the next batch to write: up to `max` items from one lane (the queue of one Observation). Chooses the ready
     /// lane whose name has the lowest `rank`, and among equals the one with the oldest event.
-    pub fn take(&mut self, now: Instant, max: usize, rank: impl Fn(&str) -> u32) -> Option<Batch> {
+    pub fn take_batch(
+        &mut self,
+        now: Instant,
+        max: usize,
+        rank: impl Fn(&str) -> u32,
+    ) -> Option<Batch> {
         self.wake_due(now);
         // `ready` is sorted oldest first, so the first lane of rank 0 wins. That is the usual case.
         let mut best: Option<(u32, &WriteOrder)> = None;
@@ -247,7 +255,7 @@ impl Window {
 
     /// Records the outcomes (`ends`) of a batch's first items, and returns its other items to the front of their lane
     /// (the queue of one Observation). The lane's next write waits until `until`, if that is set.
-    pub fn finished(&mut self, batch: Batch, ends: Vec<ItemEnd>, until: Option<Instant>) {
+    pub fn finish_batch(&mut self, batch: Batch, ends: Vec<ItemEnd>, until: Option<Instant>) {
         self.in_flight = self.in_flight.saturating_sub(1);
         let Batch { name, mut items } = batch;
         let (mut blocked_by, has_progress) = (None, !ends.is_empty());
@@ -275,7 +283,7 @@ impl Window {
     }
 
     /// Makes each further write of this Observation include only one event, and not several together.
-    pub fn singly(&mut self, name: &str) {
+    pub fn write_one_by_one(&mut self, name: &str) {
         if let Some(lane) = self.lanes.get_mut(name) {
             lane.one_by_one = true;
         }
@@ -283,7 +291,7 @@ impl Window {
 
     /// Puts events back that were not written, to be taken again at `until`.
     pub fn put_back(&mut self, batch: Batch, until: Instant) {
-        self.finished(batch, Vec::new(), Some(until));
+        self.finish_batch(batch, Vec::new(), Some(until));
     }
 
     /// Lets every Observation be written at once, even if it should wait after a failure or for more events.
@@ -295,13 +303,16 @@ impl Window {
 
     /// Ends the delay of Observations that only wait to batch more items, if `is_enough` accepts their item count.
     pub fn wake_gathered(&mut self, is_enough: impl Fn(usize) -> bool) {
-        let ready = |name: &str| {
+        let has_enough = |name: &str| {
             let lane = self.lanes.get(name);
             lane.is_some_and(|lane| lane.is_gathering && is_enough(lane.waiting.len()))
         };
         let delayed = self.delayed.iter();
-        let awake: Vec<_> = delayed.filter(|(_, name)| ready(name)).cloned().collect();
-        for (until, name) in awake {
+        let to_wake: Vec<_> = delayed
+            .filter(|(_, name)| has_enough(name))
+            .cloned()
+            .collect();
+        for (until, name) in to_wake {
             self.delayed.remove(&(until, Arc::clone(&name)));
             self.set_ready(&name);
         }
@@ -339,43 +350,43 @@ impl Window {
 
     /// Counts one item's outcome for its event, and finishes the event if that was its last write.
     fn finish_item(&mut self, position: Position, name: &Arc<str>, end: ItemEnd) {
-        let Some(pending) = self.records.get_mut(&position) else {
+        let Some(open_record) = self.records.get_mut(&position) else {
             return;
         };
-        pending.unfinished_writes = pending.unfinished_writes.saturating_sub(1);
+        open_record.unfinished_writes = open_record.unfinished_writes.saturating_sub(1);
         match end {
             ItemEnd::Observed => {
-                pending.items.observed += 1;
-                pending.observation_name = Some(Arc::clone(name));
+                open_record.item_counts.observed += 1;
+                open_record.observation_name = Some(Arc::clone(name));
             }
-            ItemEnd::Deduplicated => pending.items.deduplicated += 1,
-            ItemEnd::Dead(letter) => pending.add_dead_letter(letter),
+            ItemEnd::Deduplicated => open_record.item_counts.deduplicated += 1,
+            ItemEnd::Dead(letter) => open_record.add_dead_letter(letter),
         }
-        if pending.unfinished_writes == 0 {
+        if open_record.unfinished_writes == 0 {
             self.finish_record(position);
         }
     }
 
     fn finish_record(&mut self, position: Position) {
-        if let Some(pending) = self.records.get_mut(&position) {
-            self.ended.push(pending.take_outcome(position));
+        if let Some(open_record) = self.records.get_mut(&position) {
+            self.outcomes.push(open_record.take_outcome(position));
         }
     }
 
     /// Returns the outcomes of finished events that are to be stored in the journal, each of them once.
     #[must_use]
-    pub fn ended(&mut self) -> Vec<Ended> {
-        mem::take(&mut self.ended)
+    pub fn take_outcomes(&mut self) -> Vec<Ended> {
+        mem::take(&mut self.outcomes)
     }
 
     /// Removes events whose outcomes the journal has stored. Later events that waited for that can be written now.
-    pub fn committed(&mut self, ends: &[Ended]) {
+    pub fn committed(&mut self, outcomes: &[Ended]) {
         let mut dead_lettered = BTreeSet::new();
-        for end in ends {
-            self.remove_record(end.position);
+        for outcome in outcomes {
+            self.remove_record(outcome.position);
             // Only an event with a dead letter can block a lane (the queue of one Observation).
-            if !end.letters.is_empty() {
-                dead_lettered.insert(end.position);
+            if !outcome.letters.is_empty() {
+                dead_lettered.insert(outcome.position);
             }
         }
         if dead_lettered.is_empty() {
@@ -394,9 +405,9 @@ impl Window {
     }
 
     fn remove_record(&mut self, position: Position) {
-        if let Some(pending) = self.records.remove(&position) {
-            self.items = self.items.saturating_sub(pending.writes);
-            self.bytes = self.bytes.saturating_sub(pending.bytes);
+        if let Some(open_record) = self.records.remove(&position) {
+            self.items = self.items.saturating_sub(open_record.writes);
+            self.bytes = self.bytes.saturating_sub(open_record.bytes);
         }
     }
 
@@ -419,7 +430,7 @@ impl Window {
 
     /// Returns when the oldest event was accepted, among those whose outcomes the journal hasn't stored yet.
     #[must_use]
-    pub fn front(&self) -> Option<Millis> {
+    pub fn oldest_accepted_at(&self) -> Option<Millis> {
         let (_, first) = self.records.first_key_value()?;
         Some(first.accepted_at)
     }
@@ -469,6 +480,10 @@ impl Window {
         *self = Self::default();
     }
 }
+
+/// Name of [`TargetNamespace`] in earlier releases.
+#[doc(hidden)]
+pub use TargetNamespace as Home;
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -81,10 +81,10 @@ impl FinishedRequests {
     #[must_use]
     pub fn has_twin_of(&self, delivery: &Delivery) -> bool {
         let acceptance = &delivery.acceptance;
-        self.by_key.get(&delivery.key).is_some_and(|twin| {
-            let millis_apart = twin.accepted_at.0.abs_diff(acceptance.accepted_at.0);
-            twin.log != acceptance.log
-                && twin.payload == acceptance.payload
+        self.by_key.get(&delivery.key).is_some_and(|finished| {
+            let millis_apart = finished.accepted_at.0.abs_diff(acceptance.accepted_at.0);
+            finished.log != acceptance.log
+                && finished.payload == acceptance.payload
                 && u128::from(millis_apart) < delivery.window.as_millis()
         })
     }

@@ -24,9 +24,9 @@ use tokio::sync::watch;
 use tracing::warn;
 
 use self::{
-    recent::Recent,
+    recent::RecentErrors,
     schedule::{Schedule, WriteQueue},
-    view::View,
+    view::ChangeTracker,
 };
 use api::{Ingestor, IngestorStatus, Owner};
 use base::{Bucket, Epoch, Holder, IngestorUid};
@@ -38,7 +38,9 @@ use super::{
     exhausted_epochs::{ExhaustedEpochs, is_exhausted},
     metrics::set_gauge,
     shared::Shared,
-    status::{StatusChange, StatusInputs, change, gap_shown_for, project, silence_recheck_after},
+    status::{
+        StatusChange, StatusInputs, change, compute_status, gap_shown_for, silence_recheck_after,
+    },
     verdict::{Verdict, verdict},
 };
 use controllers::Context;
@@ -84,19 +86,19 @@ fn max_backoff(failure: &Failure) -> Duration {
     }
 }
 
-struct Reporter {
+struct StatusReporter {
     shared: Arc<Shared>,
     context: Arc<Context>,
     writes_per_second: u32,
     history: HashMap<IngestorUid, WriteHistory>,
-    view: View,
+    view: ChangeTracker,
     queue: WriteQueue,
     epoch_warnings: ExhaustedEpochs,
     events: Events,
     /// Ingestors whose status names an epoch that no core can exceed. `epoch_warnings` reports them.
-    exhausted_uids: BTreeSet<IngestorUid>,
+    locked_out_uids: BTreeSet<IngestorUid>,
     /// Last time at which this core wasn't allowed to write statuses; `None`: it always was.
-    gate_shut_at: Option<Instant>,
+    writes_blocked_at: Option<Instant>,
     /// True if the API server drops the fields `waiting` and `refusedRequests`, since its CRDs are older.
     server_prunes_fields: bool,
     /// Gateways that the metric of missing gateways has a series for.
@@ -123,17 +125,17 @@ struct PendingWrite {
 /// Writes the statuses of the owned Ingestors until the engine stops.
 pub(super) async fn run(shared: Arc<Shared>, context: Arc<Context>, per_second: u32) -> ! {
     let mut ingestor_changes = shared.ingestors.changes();
-    let mut reporter = Reporter {
+    let mut reporter = StatusReporter {
         shared,
         epoch_warnings: ExhaustedEpochs::default(),
         events: Events::new(context.client.clone(), context.pod_uid.clone()),
         context,
         writes_per_second: per_second.max(1),
         history: HashMap::new(),
-        view: View::default(),
+        view: ChangeTracker::default(),
         queue: WriteQueue::default(),
-        exhausted_uids: BTreeSet::new(),
-        gate_shut_at: None,
+        locked_out_uids: BTreeSet::new(),
+        writes_blocked_at: None,
         server_prunes_fields: false,
         missing_gateways: BTreeSet::new(),
         missing_updated_at: None,
@@ -160,14 +162,14 @@ async fn any_changed(receivers: &mut [watch::Receiver<u64>]) {
     drop(select_all(changes.map(Box::pin)).await);
 }
 
-impl Reporter {
+impl StatusReporter {
     /// Checks the changed Ingestors, and writes the due statuses, most urgent first and at most `writes_per_second`.
     async fn write_due_statuses(&mut self) {
         if !self.shared.ingestors.is_complete() {
             return;
         }
         let now = self.shared.clock.instant();
-        let tracked = self.history.keys().chain(&self.exhausted_uids);
+        let tracked = self.history.keys().chain(&self.locked_out_uids);
         for uid in self.view.refresh(&self.shared, now, tracked) {
             self.queue.mark_stale(uid);
         }
@@ -179,14 +181,14 @@ impl Reporter {
         for uid in self.queue.take_stale(now) {
             self.reschedule(&uid, now);
         }
-        if !self.shared.is_gate_open() {
-            self.gate_shut_at = Some(now);
+        if !self.shared.is_write_gate_open() {
+            self.writes_blocked_at = Some(now);
             return;
         }
         self.report_exhausted_epochs(now).await;
         let budget = usize::try_from(self.writes_per_second).unwrap_or(usize::MAX);
         let pause = Duration::from_secs(1) / self.writes_per_second;
-        let (mut attempts, mut refusals) = (0, 0);
+        let (mut attempts, mut refusal_writes) = (0, 0);
         while attempts < budget
             && let Some(uid) = self.queue.pop_due()
         {
@@ -196,13 +198,13 @@ impl Reporter {
             let WriteDecision::Write(pending) = decision else {
                 continue;
             };
-            let is_refusals = pending.change == StatusChange::Refusals;
+            let is_refusals_only = pending.change == StatusChange::Refusals;
             // Changes of only `refusedRequests` have a smaller budget. They sort last, so nothing else is left.
-            if is_refusals && refusals > budget / REFUSALS_DIVISOR {
+            if is_refusals_only && refusal_writes > budget / REFUSALS_DIVISOR {
                 break;
             }
             attempts += 1;
-            refusals += usize::from(is_refusals);
+            refusal_writes += usize::from(is_refusals_only);
             if self.write(*pending).await {
                 tokio::time::sleep(pause).await;
             }
@@ -213,15 +215,15 @@ impl Reporter {
     fn reschedule(&mut self, uid: &IngestorUid, now: Instant) {
         let Some(ingestor) = self.shared.ingestors.get(uid) else {
             self.history.remove(uid);
-            self.exhausted_uids.remove(uid);
+            self.locked_out_uids.remove(uid);
             self.queue.schedule(uid, None);
             return;
         };
         let ownership = self.view.holder().zip(self.view.epoch(Bucket::of(uid)));
         if ownership.is_some_and(|(holder, epoch)| is_exhausted(&ingestor, &holder.0, epoch)) {
-            self.exhausted_uids.insert(uid.clone());
+            self.locked_out_uids.insert(uid.clone());
         } else {
-            self.exhausted_uids.remove(uid);
+            self.locked_out_uids.remove(uid);
         }
         let schedule = match self.decide_write(uid, now) {
             WriteDecision::Skip => None,
@@ -236,7 +238,7 @@ impl Reporter {
 
     async fn report_exhausted_epochs(&mut self, now: Instant) {
         let is_owned = |uid: &&IngestorUid| self.view.epoch(Bucket::of(uid)).is_some();
-        let exhausted = self.exhausted_uids.iter().filter(is_owned);
+        let exhausted = self.locked_out_uids.iter().filter(is_owned);
         let exhausted = exhausted.filter_map(|uid| Some((uid, self.shared.ingestors.get(uid)?)));
         let exhausted: Vec<_> = exhausted.collect();
         self.epoch_warnings
@@ -257,7 +259,7 @@ impl Reporter {
         let oldest_due_age = oldest_due_at.map(|at| self.shared.clock.now().since(at));
         metrics.late(oldest_due_age.unwrap_or_default());
         set_gauge(&metrics.held, writes.held);
-        set_gauge(&metrics.active, self.shared.slots.len());
+        set_gauge(&metrics.active, self.shared.running_queues.len());
         set_gauge(&metrics.width, limiter.width());
         set_gauge(&metrics.in_flight, limiter.in_use());
     }
@@ -284,11 +286,11 @@ impl Reporter {
         }
         let (status, recheck_at) = self.desired_status(uid, &ingestor, now);
         let change = change(ingestor.status.as_ref(), &status);
-        let counters_at = history
+        let throttled_until = history
             .and_then(|history| history.next_counters_at)
             .filter(|at| change <= StatusChange::Counters && *at > now);
-        if change == StatusChange::Nothing || counters_at.is_some() {
-            let at = counters_at.into_iter().chain(recheck_at).min();
+        if change == StatusChange::Nothing || throttled_until.is_some() {
+            let at = throttled_until.into_iter().chain(recheck_at).min();
             return at.map_or(WriteDecision::Skip, WriteDecision::Later);
         }
         WriteDecision::Write(Box::new(PendingWrite {
@@ -313,7 +315,7 @@ impl Reporter {
         let epoch = Epoch(u64::try_from(owner.epoch).unwrap_or_default());
         let holder = Holder(owner.holder.as_str().into());
         self.shared
-            .with_owned(|owned| owned.note_stored_owner(bucket, epoch, &holder))
+            .with_owned(|owned| owned.report_if_superseded(bucket, epoch, &holder))
     }
 
     /// Returns the status that an Ingestor should have, and until when it stays correct if nothing changes.
@@ -324,9 +326,9 @@ impl Reporter {
         now: Instant,
     ) -> (IngestorStatus, Option<Instant>) {
         let logs = self.view.logs();
-        let facts = totals::merge(logs.filter_map(|log| log.states.facts(uid)));
-        let wall = self.shared.clock.now();
-        let (tally, waiting) = self.count_events(uid, ingestor, now, wall);
+        let gateway_facts = totals::merge(logs.filter_map(|log| log.states.facts(uid)));
+        let wall_time = self.shared.clock.now();
+        let (tally, waiting) = self.count_events(uid, ingestor, now, wall_time);
         let account = self.shared.accounts.find(uid);
         let ledger = account.as_ref().map(|account| account.lock());
         let held = ledger.as_ref().and_then(|ledger| {
@@ -340,32 +342,38 @@ impl Reporter {
         });
         let source = self.shared.sources.state(uid);
         let recent = ledger.as_ref().map(|ledger| {
-            Recent::from_ledger(ledger, &self.shared, ingestor, facts.as_ref(), wall)
+            RecentErrors::from_ledger(
+                ledger,
+                &self.shared,
+                ingestor,
+                gateway_facts.as_ref(),
+                wall_time,
+            )
         });
         let recent = recent.unwrap_or_default();
-        let mut status = project(&StatusInputs {
+        let mut status = compute_status(&StatusInputs {
             ingestor,
             tally,
             whole: self.view.has_all_counts(),
             waiting: &waiting,
-            facts: facts.as_ref(),
-            unserved: self.shared.logs.is_unserved(now),
+            facts: gateway_facts.as_ref(),
+            unserved: self.shared.logs.are_all_unreachable(now),
             served_for: self.view.served_for(&self.shared, now),
             conflict: self.shared.ingestors.conflict(ingestor).as_ref(),
             held: held.as_deref(),
             source: source.as_deref(),
-            letter: recent.letter.as_ref(),
-            expression: recent.expression.as_ref(),
+            letter: recent.dead_letter.as_ref(),
+            expression: recent.expression_error.as_ref(),
             core: self.context.core_account(),
-            now: wall,
+            now: wall_time,
         });
         if self.server_prunes_fields {
             status.waiting.clear();
             status.refused_requests.clear();
         }
-        let gap_expiry = gap_shown_for(ingestor, source.as_deref(), wall);
-        let silence_check = silence_recheck_after(ingestor, &status, wall);
-        let expiries = [gap_expiry, silence_check, recent.expires_in];
+        let gap_expires_in = gap_shown_for(ingestor, source.as_deref(), wall_time);
+        let silence_check_in = silence_recheck_after(ingestor, &status, wall_time);
+        let expiries = [gap_expires_in, silence_check_in, recent.expires_in];
         let valid_for = expiries.into_iter().flatten().min();
         (status, valid_for.map(|duration| now + duration))
     }
@@ -375,7 +383,9 @@ impl Reporter {
     async fn write(&mut self, pending: PendingWrite) -> bool {
         let bucket = Bucket::of(&pending.uid);
         let owned_epoch = self.shared.epoch(bucket).map(|epoch| epoch.0);
-        if owned_epoch != u64::try_from(pending.owner.epoch).ok() || !self.shared.is_gate_open() {
+        if owned_epoch != u64::try_from(pending.owner.epoch).ok()
+            || !self.shared.is_write_gate_open()
+        {
             return false;
         }
         if let Err(failure) = self.notify_of_silence(&pending).await {

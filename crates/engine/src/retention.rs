@@ -74,9 +74,11 @@ const PAUSE_FACTOR: u32 = 19;
 const MAX_PAUSE_FACTOR: u32 = 10;
 
 /// Returns the pause after a sweep: [`PAUSE_FACTOR`] times its duration, within bounds set by the usual `interval`.
-fn pause_after(every: Duration, took: Duration) -> Duration {
-    let max_pause = every.saturating_mul(MAX_PAUSE_FACTOR);
-    took.saturating_mul(PAUSE_FACTOR).clamp(every, max_pause)
+fn pause_after(interval: Duration, sweep_time: Duration) -> Duration {
+    let max_pause = interval.saturating_mul(MAX_PAUSE_FACTOR);
+    sweep_time
+        .saturating_mul(PAUSE_FACTOR)
+        .clamp(interval, max_pause)
 }
 
 /// Decides when it is this core's turn to sweep: with a quarter of all buckets, at every fourth check.
@@ -105,18 +107,18 @@ pub async fn run(sweeper: Sweeper, every: Duration, stop: CancellationToken) {
         .await;
 }
 
-async fn sweep_for_ever(sweeper: Sweeper, every: Duration) -> ! {
-    let (mut wait, mut turn) = (every, SweepTurn::default());
+async fn sweep_for_ever(sweeper: Sweeper, interval: Duration) -> ! {
+    let (mut wait, mut turn) = (interval, SweepTurn::default());
     loop {
         tokio::time::sleep(wait).await;
         if !turn.is_due_now(sweeper.backlog.buckets()) {
-            wait = every;
+            wait = interval;
             continue;
         }
         let started_at = sweeper.clock.instant();
         let swept = sweeper.sweep().await;
         let now = sweeper.clock.instant();
-        wait = pause_after(every, now.saturating_duration_since(started_at));
+        wait = pause_after(interval, now.saturating_duration_since(started_at));
         match swept {
             Ok(swept) => swept.log_failures(),
             Err(failure) => {
@@ -180,14 +182,17 @@ impl Sweeper {
     /// A page can't be listed, or the API server takes no deletions at all. The sweep ends there.
     pub async fn sweep(&self) -> Result<Swept, Failure> {
         let mut swept = Swept::default();
-        let mut token: Option<String> = None;
+        let mut continue_token: Option<String> = None;
         loop {
-            let list = self.writer.observations().page(PAGE_SIZE, token.as_deref());
+            let list = self
+                .writer
+                .observations()
+                .page(PAGE_SIZE, continue_token.as_deref());
             let page = self.writer.call(Verb::List, list).await?;
-            token = page.next().map(str::to_owned);
+            continue_token = page.next().map(str::to_owned);
             let now = earlier_clock(self.clock.now(), page.date());
             for object in page.items {
-                if !self.is_due(&object, now).await {
+                if !self.may_remove(&object, now).await {
                     continue;
                 }
                 match self.remove(&object).await {
@@ -205,7 +210,7 @@ impl Sweeper {
                     }
                 }
             }
-            if token.is_none() {
+            if continue_token.is_none() {
                 return Ok(swept);
             }
         }
@@ -213,7 +218,7 @@ impl Sweeper {
 
     /// Returns whether this core may delete an Observation now: its TTL has expired, the core owns its bucket, and no
     /// unfinished event could create it again. Returns false if a journal can't be asked.
-    async fn is_due(&self, object: &Aging, now: Millis) -> bool {
+    async fn may_remove(&self, object: &Aging, now: Millis) -> bool {
         match due(object, now) {
             Due::No => false,
             Due::Yes => self.backlog.is_ours(&bucket_uid(object)),
@@ -227,11 +232,13 @@ impl Sweeper {
                 if !self.backlog.is_ours(&uid) {
                     return false;
                 }
-                let Some(oldest) = self.backlog.oldest(&uid, &logs).await else {
+                let Some(oldest_pending) = self.backlog.oldest(&uid, &logs).await else {
                     return false;
                 };
-                let Some(oldest) = oldest else { return true };
-                let is_window_done = window_end.is_none_or(|end| oldest >= end);
+                let Some(oldest_pending) = oldest_pending else {
+                    return true;
+                };
+                let is_window_done = window_end.is_none_or(|end| oldest_pending >= end);
                 is_window_done && self.backlog.is_committed(&uid, record).await
             }
         }

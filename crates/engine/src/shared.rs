@@ -14,9 +14,9 @@ use super::{
     ingestors::{Ingestors, Namespaces},
     log::Logs,
     metrics::Metrics,
-    owned::Owned,
+    owned::OwnedBuckets,
     redelivery::FinishedRequests,
-    slots::Slots,
+    slots::RunningQueues,
     sources::Sources,
     specs::Specs,
     standby::Standby,
@@ -30,7 +30,7 @@ use resources::observations::Observations;
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) logs: Logs,
-    pub(super) owned: Mutex<Owned>,
+    pub(super) owned: Mutex<OwnedBuckets>,
     pub(super) notice_queued: Notify,
     pub(super) release_started: Notify,
     /// True if this core may begin writes to the API, claims of buckets and commits to journals.
@@ -49,13 +49,13 @@ pub(super) struct Shared {
     pub(super) sources: Arc<Sources>,
     pub(super) metrics: Metrics,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) slots: Slots,
+    pub(super) running_queues: RunningQueues,
     /// Cancelled when the engine drains: no new events may be fetched and, soon after, no new writes may begin.
     /// Writes in flight are finished.
     pub(super) draining: CancellationToken,
     /// Cancelled when all work of the engine has to end at once.
     pub(super) stop: CancellationToken,
-    random: Mutex<StdRng>,
+    rng: Mutex<StdRng>,
 }
 
 impl Shared {
@@ -96,19 +96,19 @@ impl Shared {
             sources: Arc::new(Sources::new(registry, Arc::clone(clock))?),
             metrics,
             clock: Arc::clone(clock),
-            slots: Slots::default(),
+            running_queues: RunningQueues::default(),
             draining: CancellationToken::new(),
             stop,
-            random: Mutex::new(StdRng::seed_from_u64(options.seed)),
+            rng: Mutex::new(StdRng::seed_from_u64(options.seed)),
         })
     }
 
     /// Returns a random number, uniform in 0..1.
     pub(super) fn jitter(&self) -> f64 {
-        self.random.lock().random()
+        self.rng.lock().random()
     }
 
-    pub(super) fn is_gate_open(&self) -> bool {
+    pub(super) fn is_write_gate_open(&self) -> bool {
         *self.write_gate.borrow()
     }
 }

@@ -13,7 +13,7 @@ use base::{IngestorUid, LogId};
 use super::log::{ClaimedBucket, QueuePermit};
 
 #[derive(Debug, Default)]
-pub(super) struct Slots {
+pub(super) struct RunningQueues {
     running: Mutex<Running>,
 }
 
@@ -28,11 +28,11 @@ struct Slot {
     next_permit: Option<QueuePermit>,
 }
 
-impl Slots {
+impl RunningQueues {
     /// Tells the Ingestor's queue that there are new events. Returns false if none runs under this claim.
     pub(super) fn wake(&self, uid: &IngestorUid, claimed: &Arc<ClaimedBucket>) -> bool {
         let mut running = self.running.lock();
-        let slot = find(&mut running, uid, claimed.log.id);
+        let slot = find_slot(&mut running, uid, claimed.log.id);
         let Some(slot) = slot.filter(|slot| Arc::ptr_eq(&slot.claimed, claimed)) else {
             return false;
         };
@@ -49,7 +49,7 @@ impl Slots {
         permit: QueuePermit,
     ) -> Option<(QueuePermit, Arc<Notify>)> {
         let mut running = self.running.lock();
-        if let Some(slot) = find(&mut running, uid, permit.claimed().log.id) {
+        if let Some(slot) = find_slot(&mut running, uid, permit.claimed().log.id) {
             let replaced = slot.next_permit.replace(permit);
             // Dropping a permit may end the release of a bucket, which takes other locks.
             drop(running);
@@ -68,14 +68,14 @@ impl Slots {
 
     /// Records that the Ingestor's task begins to read the journal, where it finds all events announced so far.
     pub(super) fn mark_fetching(&self, uid: &IngestorUid, log: LogId) {
-        if let Some(slot) = find(&mut self.running.lock(), uid, log) {
+        if let Some(slot) = find_slot(&mut self.running.lock(), uid, log) {
             slot.has_new_events = false;
         }
     }
 
     /// Returns whether the journal has announced new events since the Ingestor's task last began to read it.
     pub(super) fn has_new_events(&self, uid: &IngestorUid, log: LogId) -> bool {
-        find(&mut self.running.lock(), uid, log).is_some_and(|slot| slot.has_new_events)
+        find_slot(&mut self.running.lock(), uid, log).is_some_and(|slot| slot.has_new_events)
     }
 
     /// Unregisters an ended queue, or returns the permit with which it must run again because its bucket was reclaimed.
@@ -87,7 +87,7 @@ impl Slots {
         wake_up: &Arc<Notify>,
     ) -> Option<QueuePermit> {
         let mut running = self.running.lock();
-        let slot = find(&mut running, uid, log)?;
+        let slot = find_slot(&mut running, uid, log)?;
         if !Arc::ptr_eq(&slot.wake_up, wake_up) {
             return None;
         }
@@ -96,7 +96,7 @@ impl Slots {
             slot.has_new_events = false;
             return Some(next);
         }
-        remove(&mut running, uid, log);
+        remove_slot(&mut running, uid, log);
         None
     }
 
@@ -104,11 +104,11 @@ impl Slots {
     /// were announced. If a permit for another run waits, the queue may end but stays registered.
     pub(super) fn leave_if_idle(&self, uid: &IngestorUid, log: LogId) -> bool {
         let mut running = self.running.lock();
-        match find(&mut running, uid, log) {
+        match find_slot(&mut running, uid, log) {
             Some(slot) if slot.next_permit.is_some() => true,
             Some(slot) if slot.has_new_events => false,
             Some(_) | None => {
-                remove(&mut running, uid, log);
+                remove_slot(&mut running, uid, log);
                 true
             }
         }
@@ -146,12 +146,12 @@ impl Slots {
     }
 }
 
-fn find<'a>(running: &'a mut Running, uid: &IngestorUid, log: LogId) -> Option<&'a mut Slot> {
+fn find_slot<'a>(running: &'a mut Running, uid: &IngestorUid, log: LogId) -> Option<&'a mut Slot> {
     let mut slots = running.get_mut(uid)?.iter_mut();
     slots.find(|slot| slot.claimed.log.id == log)
 }
 
-fn remove(running: &mut Running, uid: &IngestorUid, log: LogId) {
+fn remove_slot(running: &mut Running, uid: &IngestorUid, log: LogId) {
     if let Some(slots) = running.get_mut(uid) {
         slots.retain(|slot| slot.claimed.log.id != log);
         if slots.is_empty() {

@@ -6,14 +6,14 @@ use api::DecisionSpec;
 use base::SpecDigest;
 use parking_lot::Mutex;
 
-use super::queue::Home;
+use super::queue::TargetNamespace;
 use decide::pipeline::Compiled;
 
 /// A compiled decision spec, and the namespace in which its Observations are written.
 #[derive(Clone, Debug)]
 pub struct Decider {
     pub compiled: Arc<Compiled>,
-    pub home: Arc<Home>,
+    pub home: Arc<TargetNamespace>,
 }
 
 /// Reason why a decision spec can't be used.
@@ -46,7 +46,7 @@ pub struct Specs {
 #[derive(Debug, Default)]
 struct Cache {
     by_digest: HashMap<SpecDigest, (u64, Decider)>,
-    tick: u64,
+    use_counter: u64,
 }
 
 impl Specs {
@@ -73,8 +73,8 @@ impl Specs {
     /// Returns a cached spec and marks it as recently used.
     fn cached(&self, digest: SpecDigest) -> Option<Decider> {
         let mut cache = self.cache.lock();
-        cache.tick += 1;
-        let tick = cache.tick;
+        cache.use_counter += 1;
+        let tick = cache.use_counter;
         let (last_used, decider) = cache.by_digest.get_mut(&digest)?;
         *last_used = tick;
         Some(decider.clone())
@@ -90,7 +90,7 @@ impl Specs {
                 cache.by_digest.remove(&oldest);
             }
         }
-        let tick = cache.tick;
+        let tick = cache.use_counter;
         cache.by_digest.insert(digest, (tick, decider));
     }
 }
@@ -100,7 +100,7 @@ fn compile(digest: SpecDigest, text: &str) -> Result<Decider, Error> {
         digest,
         why: error.to_string(),
     })?;
-    let home = Arc::new(Home {
+    let home = Arc::new(TargetNamespace {
         namespace: spec.ingestor.namespace.as_str().into(),
         uid: spec.ingestor.namespace_uid.as_str().into(),
     });

@@ -41,7 +41,7 @@ impl Standby {
 /// are compiled at once, and changed Ingestors after [`CHECK_EVERY`].
 pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let mut changes = shared.ingestors.changes();
-    let (mut warmed, mut cursor) = (BTreeSet::new(), Cursor::default());
+    let (mut compiled_buckets, mut cursor) = (BTreeSet::new(), Cursor::default());
     // When to look at Ingestors that have changed; `None` if there are none.
     let mut check_at = None;
     loop {
@@ -57,17 +57,21 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
                 let (next_cursor, since) = shared.ingestors.since(cursor);
                 cursor = next_cursor;
                 match since {
-                    Since::All => warmed.clear(),
+                    Since::All => compiled_buckets.clear(),
                     Since::These(mut changed) => {
-                        changed.retain(|uid| warmed.contains(&Bucket::of(uid)));
+                        changed.retain(|uid| compiled_buckets.contains(&Bucket::of(uid)));
                         precompile(&shared, changed).await;
                     }
                 }
             }
         }
         let buckets = shared.standby.buckets.lock().clone();
-        precompile(&shared, shared.ingestors.of_buckets(&(&buckets - &warmed))).await;
-        warmed = buckets;
+        precompile(
+            &shared,
+            shared.ingestors.of_buckets(&(&buckets - &compiled_buckets)),
+        )
+        .await;
+        compiled_buckets = buckets;
     }
 }
 

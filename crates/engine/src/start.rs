@@ -35,8 +35,8 @@ use ops::{
 };
 
 use super::{
-    closed_endpoints::ClosedEndpoints, context, follow, load, log::Log, owned::Owned, ownership,
-    report, shared::Shared, standby, storage, watch,
+    closed_endpoints::ClosedEndpoints, context, follow, load, log::Log, owned::OwnedBuckets,
+    ownership, report, shared::Shared, standby, storage, watch,
 };
 
 /// Names of the conditions without which this process doesn't report that it is ready: the first list of Ingestors
@@ -167,13 +167,13 @@ impl Handle {
         self.spawn("engine: ingestors", ingestors);
         let namespaces = watch::sync_namespaces(shared(), client());
         self.spawn("engine: namespaces", namespaces);
-        let readiness = hold_readiness(shared(), events_gate);
+        let readiness = report_readiness(shared(), events_gate);
         self.tasks.spawn("engine: events", readiness);
         self.spawn("engine: load", load::run(shared()));
         self.spawn("engine: storage", storage::run(shared()));
         let storage_reports = storage::report_to_gateways(shared());
         self.spawn("engine: storage report", storage_reports);
-        self.spawn("engine: releases", expedite_releases(shared()));
+        self.spawn("engine: releases", time_out_releases(shared()));
         self.spawn("engine: standby", standby::run(shared()));
         let statuses = report::run(shared(), context, options.status_writes_per_second);
         self.spawn("engine: status", statuses);
@@ -192,7 +192,7 @@ impl Handle {
 }
 
 /// Opens the readiness gate `events` when events can be processed, and shuts it when the engine drains or stops.
-async fn hold_readiness(shared: Arc<Shared>, gate: Gate) {
+async fn report_readiness(shared: Arc<Shared>, gate: Gate) {
     gate.shut("waiting for the list of Ingestors");
     if !shared.wait_for_ingestors().await {
         return;
@@ -220,7 +220,7 @@ const EPOCH_TIMEOUT: Duration = Duration::from_millis(400);
 const RELEASE_CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// Polls while buckets are being released, so that a release stops waiting for an unreachable journal in time.
-async fn expedite_releases(shared: Arc<Shared>) -> ! {
+async fn time_out_releases(shared: Arc<Shared>) -> ! {
     loop {
         shared.release_started.notified().await;
         while shared.expire_releases() {
@@ -232,7 +232,7 @@ async fn expedite_releases(shared: Arc<Shared>) -> ! {
 impl Handle {
     /// Sets this core's identity as an owner of buckets; `None`: it has none, and may own nothing. Drops all buckets at
     /// once, and subscribes to the journals anew under that identity.
-    pub fn became(&self, holder: Option<Holder>) {
+    pub fn set_holder(&self, holder: Option<Holder>) {
         self.shared.set_holder(holder);
     }
 
@@ -258,7 +258,7 @@ impl Handle {
     pub fn own(&self, buckets: &[(Bucket, Epoch)]) {
         self.shared
             .update_each(buckets, |owned, (bucket, epoch)| owned.own(bucket, epoch));
-        self.shared.wake_logs();
+        self.shared.wake_subscribers();
     }
 
     /// Finishes what is in flight on these buckets and stores the outcomes. Then reports each as [`Notice::Released`],
@@ -266,14 +266,14 @@ impl Handle {
     /// doesn't answer; events without a stored outcome stay there.
     pub fn release(&self, buckets: &[(Bucket, Epoch)]) {
         let now = self.shared.clock.instant();
-        let release = |owned: &mut Owned, (bucket, epoch)| owned.release(bucket, epoch, now);
+        let release = |owned: &mut OwnedBuckets, (bucket, epoch)| owned.release(bucket, epoch, now);
         self.shared.update_each(buckets, release);
         self.shared.release_started.notify_one();
     }
 
     /// Abandons buckets at once: nothing new begins on them, and nothing under way is waited for.
     pub fn drop_buckets(&self, buckets: &[Bucket]) {
-        self.shared.update_each(buckets, Owned::drop_bucket);
+        self.shared.update_each(buckets, OwnedBuckets::drop_bucket);
     }
 
     /// Opens or shuts the write gate. While it is shut, as after the start, no API write, claim or commit begins. Calls
@@ -388,7 +388,7 @@ impl Handle {
         if is_drained {
             info!("engine drained");
         } else {
-            let queues = self.shared.slots.len();
+            let queues = self.shared.running_queues.len();
             warn!(
                 queues,
                 "engine stopped before all that was in flight was finished; the journal has it"
@@ -407,8 +407,16 @@ impl Handle {
     async fn wait_until_idle(&self) {
         // Nothing signals the end of the last queue, so this polls.
         let mut tick = tokio::time::interval(Duration::from_millis(5));
-        while self.shared.slots.len() > 0 && !self.shared.stop.is_cancelled() {
+        while self.shared.running_queues.len() > 0 && !self.shared.stop.is_cancelled() {
             tick.tick().await;
         }
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Handle {
+    pub fn became(&self, holder: Option<Holder>) {
+        self.set_holder(holder);
     }
 }

@@ -22,7 +22,7 @@ use api::{
 };
 use base::Millis;
 use controllers::{
-    conditions::{ConditionState, time},
+    conditions::{ConditionState, to_timestamp},
     sources::SourceState,
 };
 use journal::{
@@ -85,17 +85,17 @@ pub enum StatusChange {
 
 /// Computes the status that the Ingestor should have, from what the gateways report and from its stored status.
 #[must_use]
-pub fn project(inputs: &StatusInputs<'_>) -> IngestorStatus {
+pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
     let ingestor = inputs.ingestor;
-    let before = ingestor.status.as_ref();
+    let stored_status = ingestor.status.as_ref();
     let generation = ingestor.metadata.generation;
     // While some journal's counts are unknown (`whole` is false), the stored backlog is kept.
-    let stored = before.filter(|_| !inputs.whole);
-    let waiting = stored.map_or(inputs.waiting, |status| status.waiting.as_slice());
-    let backlog = stored.and_then(|status| status.backlog);
+    let stored_if_incomplete = stored_status.filter(|_| !inputs.whole);
+    let waiting = stored_if_incomplete.map_or(inputs.waiting, |status| status.waiting.as_slice());
+    let backlog = stored_if_incomplete.and_then(|status| status.backlog);
     let reported = inputs.facts.map(|facts| facts.refused_requests.as_slice());
-    let refused_before = before.map(|status| status.refused_requests.as_slice());
-    let last_event_time = last_event_time(&inputs.tally, before);
+    let refused_before = stored_status.map(|status| status.refused_requests.as_slice());
+    let last_event_time = last_event_time(&inputs.tally, stored_status);
     let degraded = gateway_missing_condition(waiting).unwrap_or_else(|| degraded_condition(inputs));
     let silent = silence::silent_condition(inputs, last_event_time.as_deref());
     let unauthenticated = unauthenticated_condition(inputs);
@@ -107,9 +107,9 @@ pub fn project(inputs: &StatusInputs<'_>) -> IngestorStatus {
         (ConditionType::Protected, protected_condition(inputs)),
         (ConditionType::Silent, silent),
     ];
-    let old_conditions = before.map_or(&[][..], |status| status.conditions.as_slice());
-    let former_ready = source::ready_of_former_owner(inputs);
-    let to_condition = |(kind, state): (_, Option<ConditionState>)| match former_ready {
+    let old_conditions = stored_status.map_or(&[][..], |status| status.conditions.as_slice());
+    let inherited_ready = source::inherited_ready_condition(inputs);
+    let to_condition = |(kind, state): (_, Option<ConditionState>)| match inherited_ready {
         Some(ready) if kind == ConditionType::Ready => Some(ready.clone()),
         _ => Some(state?.to_condition(kind, old_conditions, generation, inputs.now)),
     };
@@ -121,8 +121,8 @@ pub fn project(inputs: &StatusInputs<'_>) -> IngestorStatus {
     IngestorStatus {
         observed_generation: generation,
         endpoint: inputs.facts.and_then(|facts| facts.endpoint.clone()),
-        owner: before.and_then(|status| status.owner.clone()),
-        counters: Some(counters(&inputs.tally, before)),
+        owner: stored_status.and_then(|status| status.owner.clone()),
+        counters: Some(counters(&inputs.tally, stored_status)),
         backlog: backlog.or_else(|| Some(saturating_i64(inputs.tally.backlog))),
         waiting: waiting.to_vec(),
         last_event_time,
@@ -152,7 +152,7 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
     let same_conditions = before.conditions == after.conditions
         && before.endpoint == after.endpoint
         && before.observed_generation == after.observed_generation
-        && !source::has_begun(before.source.as_ref(), after.source.as_ref());
+        && !source::got_first_position(before.source.as_ref(), after.source.as_ref());
     match (same_conditions, same_counters) {
         (true, true) if before.refused_requests == after.refused_requests => StatusChange::Nothing,
         (true, true) => StatusChange::Refusals,
@@ -164,7 +164,7 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
 /// Computes the condition `Accepted`: whether gateways have loaded this generation of the spec. `facts` is their
 /// report. An Ingestor that follows objects or logs `inside` the cluster has rules of its own.
 fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
-    if inputs.ingestor.spec.source.inside().is_some() {
+    if inputs.ingestor.spec.source.in_cluster().is_some() {
         return source::accepted_condition(inputs);
     }
     if let Some(owner) = inputs.conflict {
@@ -213,7 +213,7 @@ fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if !inputs.ingestor.spec.enabled {
         return condition_false(Reason::Disabled, "spec.enabled is false");
     }
-    if let Some(inside) = inputs.ingestor.spec.source.inside() {
+    if let Some(inside) = inputs.ingestor.spec.source.in_cluster() {
         return source::ready_condition(inputs, inside);
     }
     if inputs.conflict.is_some() {
@@ -281,7 +281,7 @@ fn gateway_missing_condition(waiting: &[Waiting]) -> Option<ConditionState> {
 
 /// Computes the condition `Degraded`. The first cause that applies is reported.
 fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
-    let recent = |failure: Option<&(Millis, String)>| {
+    let message_if_recent = |failure: Option<&(Millis, String)>| {
         failure
             .filter(|(at, _)| inputs.now.0.saturating_sub(at.0) < RECENT_MS)
             .map(|(_, message)| message.clone())
@@ -300,10 +300,10 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if let Some(degraded) = source::degraded_condition(inputs) {
         return degraded;
     }
-    if let Some(letter) = recent(inputs.letter) {
-        return condition_true(Reason::DeadLetters, letter);
+    if let Some(dead_letter) = message_if_recent(inputs.letter) {
+        return condition_true(Reason::DeadLetters, dead_letter);
     }
-    if let Some(error) = recent(inputs.expression) {
+    if let Some(error) = message_if_recent(inputs.expression) {
         return condition_true(Reason::ExpressionErrors, error);
     }
     condition_false(Reason::AsExpected, "events are processed")
@@ -315,7 +315,7 @@ fn unauthenticated_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState
         let message = "auth has an entry `none`: anybody can send events";
         return Some(condition_true(Reason::AuthNone, message));
     }
-    let issuer = paths::accepts_strangers_of(inputs.ingestor)?;
+    let issuer = paths::unrestricted_issuer(inputs.ingestor)?;
     let message = format!(
         "anybody can get a token of {issuer} for this audience: demand claims that only your sender has"
     );
@@ -351,8 +351,8 @@ fn condition_unknown(reason: Reason, message: &str) -> ConditionState {
 
 /// Returns the Ingestor's event counters. They never fall below those in the status, since this core can't count the
 /// events in a journal that it never reached or that is gone for good.
-fn counters(tally: &Tally, before: Option<&IngestorStatus>) -> Counters {
-    let stored = before.and_then(|status| status.counters);
+fn counters(tally: &Tally, stored_status: Option<&IngestorStatus>) -> Counters {
+    let stored = stored_status.and_then(|status| status.counters);
     let stored = stored.unwrap_or_default();
     let accepted = tally.requests.saturating_add(tally.replays);
     Counters {
@@ -366,16 +366,20 @@ fn counters(tally: &Tally, before: Option<&IngestorStatus>) -> Counters {
 }
 
 /// Returns when the last event was accepted: the later of the journals' time and the one in the stored status.
-fn last_event_time(tally: &Tally, before: Option<&IngestorStatus>) -> Option<String> {
-    let stored = before.and_then(|status| status.last_event_time.as_deref());
+fn last_event_time(tally: &Tally, stored_status: Option<&IngestorStatus>) -> Option<String> {
+    let stored = stored_status.and_then(|status| status.last_event_time.as_deref());
     let stored: Option<Timestamp> = stored.and_then(|stored| stored.parse().ok());
-    let at = tally.last_accepted_at.map(time);
+    let at = tally.last_accepted_at.map(to_timestamp);
     at.max(stored).map(|at| at.to_string())
 }
 
 fn saturating_i64(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
+
+/// Name of [`compute_status`] in earlier releases.
+#[doc(hidden)]
+pub use compute_status as project;
 
 #[cfg(test)]
 mod tests;

@@ -33,7 +33,7 @@ pub(super) struct Storage {
     /// Wakes the task that counts, since a namespace is new to it.
     count_wanted: Notify,
     /// True if the API server has answered the last request for a count.
-    is_counted: AtomicBool,
+    has_valid_count: AtomicBool,
 }
 
 impl Storage {
@@ -41,7 +41,7 @@ impl Storage {
         Self {
             limit: Mutex::new(StorageLimit::new(max)),
             count_wanted: Notify::new(),
-            is_counted: AtomicBool::new(false),
+            has_valid_count: AtomicBool::new(false),
         }
     }
 
@@ -58,7 +58,7 @@ impl Storage {
     }
 
     /// Returns why a namespace's writes must wait, if it exceeds its share of the cluster's limit of Observations.
-    pub(super) fn hold_for(&self, namespace: &str) -> Option<Trouble> {
+    pub(super) fn hold_if_over_share(&self, namespace: &str) -> Option<Trouble> {
         let mut limit = self.limit.lock();
         if limit.is_unknown(namespace) {
             self.count_wanted.notify_one();
@@ -80,7 +80,7 @@ pub(super) async fn report_to_gateways(shared: Arc<Shared>) -> ! {
     loop {
         tokio::time::sleep(REPORT_EVERY).await;
         if shared.epoch(Bucket(0)).is_some() {
-            let is_counted = shared.storage.is_counted.load(Ordering::Relaxed);
+            let is_counted = shared.storage.has_valid_count.load(Ordering::Relaxed);
             // After a failed count the default is sent, so that the page shows no number rather than a wrong one.
             let stored = is_counted.then(|| shared.storage.observations());
             let (logs, stored) = (shared.logs.all(), stored.unwrap_or_default());
@@ -94,23 +94,25 @@ pub(super) async fn report_to_gateways(shared: Arc<Shared>) -> ! {
 /// Counts the stored Observations again and again until the engine stops.
 pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let storage = &shared.storage;
-    let mut is_logged = false;
+    let mut has_warned = false;
     loop {
         let namespaces = storage.limit.lock().due_for_count(shared.clock.instant());
         for namespace in namespaces {
             let counting = shared.writer.observations().count(namespace.as_deref());
             let counted = shared.writer.call(Verb::List, counting).await;
-            storage.is_counted.store(counted.is_ok(), Ordering::Relaxed);
+            storage
+                .has_valid_count
+                .store(counted.is_ok(), Ordering::Relaxed);
             match counted {
                 Ok(stored) => {
-                    is_logged = false;
+                    has_warned = false;
                     let now = shared.clock.instant();
                     let mut limit = storage.limit.lock();
                     limit.record_count(now, namespace.as_deref(), stored);
                 }
                 // It is tried again each second, and logged once.
-                Err(failure) if !is_logged => {
-                    is_logged = true;
+                Err(failure) if !has_warned => {
+                    has_warned = true;
                     warn!(%failure, "stored observations can't be counted");
                 }
                 Err(_) => {}

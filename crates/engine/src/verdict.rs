@@ -95,8 +95,8 @@ fn verdict_for_status(
 /// Decides what follows a refused Observation, by the result of a dry run with a harmless one. If that is accepted, the
 /// event is at fault and becomes a dead letter. If it is refused too, the Ingestor's writes are held.
 #[must_use]
-pub fn after_plain(plain: Result<(), &Failure>) -> Verdict {
-    let Err(failure) = plain else {
+pub fn verdict_after_dry_run(dry_run: Result<(), &Failure>) -> Verdict {
+    let Err(failure) = dry_run else {
         return Verdict::Dead(DeadReason::Refused);
     };
     match verdict(failure) {
@@ -107,6 +107,10 @@ pub fn after_plain(plain: Result<(), &Failure>) -> Verdict {
         other @ (Verdict::Dead(_) | Verdict::HoldName(_) | Verdict::HoldIngestor(_)) => other,
     }
 }
+
+/// Name of [`verdict_after_dry_run`] in earlier releases.
+#[doc(hidden)]
+pub use verdict_after_dry_run as after_plain;
 
 #[cfg(test)]
 mod tests;

@@ -16,8 +16,8 @@ use base::IngestorUid;
 use ops::{
     kube::{
         client,
-        trouble::{self, Trouble},
-        waits::Waits,
+        trouble::{self, LogThrottle},
+        waits::WatchBackoff,
     },
     ready::Gate,
 };
@@ -28,10 +28,10 @@ use super::shared::Shared;
 pub(super) async fn sync_ingestors(shared: Arc<Shared>, client: Client, gate: Gate) {
     gate.shut("waiting for the list of Ingestors");
     let api: Api<DeserializeGuard<Ingestor>> = Api::all(client);
-    let stream = watcher(api, client::watching());
+    let stream = watcher(api, client::watch_config());
     let stream = stream.modify(|object| object.managed_fields_mut().clear());
-    let mut stream = std::pin::pin!(stream.backoff(Waits::default()));
-    let mut trouble = Trouble::default();
+    let mut stream = std::pin::pin!(stream.backoff(WatchBackoff::default()));
+    let mut error_log = LogThrottle::default();
     while let Some(event) = stream.next().await {
         match event {
             Ok(event) => {
@@ -44,11 +44,11 @@ pub(super) async fn sync_ingestors(shared: Arc<Shared>, client: Client, gate: Ga
                 }
             }
             Err(error) => {
-                let why = trouble::explained("Ingestors", trouble::code(&error));
-                if let Some(why) = why.filter(|_| !shared.ingestors.is_complete()) {
-                    gate.shut(why);
+                let advice = trouble::explained("Ingestors", trouble::code(&error));
+                if let Some(advice) = advice.filter(|_| !shared.ingestors.is_complete()) {
+                    gate.shut(advice);
                 }
-                let wait = trouble.interrupted("Ingestors", &error, shared.clock.instant());
+                let wait = error_log.log_interruption("Ingestors", &error, shared.clock.instant());
                 tokio::time::sleep(wait).await;
             }
         }
@@ -59,14 +59,14 @@ pub(super) async fn sync_ingestors(shared: Arc<Shared>, client: Client, gate: Ga
 /// namespaces are listed anew; until then every write asks the API server for its namespace.
 pub(super) async fn sync_namespaces(shared: Arc<Shared>, client: Client) {
     let api: Api<PartialObjectMeta<Namespace>> = Api::all(client);
-    let mut waits = Waits::default();
-    let mut trouble = Trouble::default();
+    let mut backoff = WatchBackoff::default();
+    let mut error_log = LogThrottle::default();
     loop {
-        let mut stream = std::pin::pin!(watcher(api.clone(), client::watching()));
+        let mut stream = std::pin::pin!(watcher(api.clone(), client::watch_config()));
         let error = loop {
             match stream.next().await {
                 Some(Ok(event)) => {
-                    waits.reset();
+                    backoff.reset();
                     shared.namespaces.apply(event);
                 }
                 Some(Err(error)) => break error,
@@ -74,8 +74,8 @@ pub(super) async fn sync_namespaces(shared: Arc<Shared>, client: Client) {
             }
         };
         shared.namespaces.forget();
-        let extra_wait = trouble.interrupted("namespaces", &error, shared.clock.instant());
-        let wait = waits.next().unwrap_or_default() + extra_wait;
+        let extra_wait = error_log.log_interruption("namespaces", &error, shared.clock.instant());
+        let wait = backoff.next().unwrap_or_default() + extra_wait;
         tokio::time::sleep(wait).await;
     }
 }
@@ -83,7 +83,7 @@ pub(super) async fn sync_namespaces(shared: Arc<Shared>, client: Client) {
 /// Removes a deleted Ingestor's rate limit and failure state. If a queue of it still runs, that queue does so later.
 fn forget_ingestor(shared: &Shared, uid: &IngestorUid) {
     info!(ingestor = %uid, "ingestor is gone; its backlog is finished");
-    if !shared.slots.is_running(uid) {
+    if !shared.running_queues.is_running(uid) {
         shared.accounts.close(uid);
     }
 }

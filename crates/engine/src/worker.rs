@@ -65,12 +65,12 @@ const COALESCE_FOR: Duration = Duration::from_secs(1);
 const FLUSH_FOR: Duration = Duration::from_millis(100);
 
 /// Stands for the name of an Observation where a hold concerns the whole Ingestor.
-const NO_NAME: &str = "";
+const WHOLE_INGESTOR: &str = "";
 
 type Writing = BoxFuture<'static, (Batch, Written)>;
 type Committing = BoxFuture<'static, (Vec<Ended>, Result<(), SubscriptionError>)>;
 
-struct Queue {
+struct IngestorQueue {
     shared: Arc<Shared>,
     claimed: Arc<ClaimedBucket>,
     uid: IngestorUid,
@@ -83,7 +83,7 @@ struct Queue {
     cursor: Option<Position>,
     is_caught_up: bool,
     /// True if the queue has skipped so many events after failed writes that it reads no more.
-    is_crowded: bool,
+    is_at_skip_limit: bool,
     /// Last seen value of the ledger's count of recoveries. If that has risen, this queue tries its writes again.
     seen_recoveries: u64,
     /// When the oldest event in memory was accepted, as last reported for the metrics.
@@ -93,19 +93,19 @@ struct Queue {
     unbudgeted_permit: Option<OwnedSemaphorePermit>,
     fetching: Option<BoxFuture<'static, Result<Fetched, SubscriptionError>>>,
     writing: FuturesUnordered<Writing>,
-    acquiring: Option<BoxFuture<'static, Permit>>,
-    permit: Option<Permit>,
+    permit_request: Option<BoxFuture<'static, Permit>>,
+    write_permit: Option<Permit>,
     uncommitted: Vec<Ended>,
     committing: Option<Committing>,
     /// Earliest time for the next fetch or commit, after a failed call or an event that can't be processed yet.
     retry_at: Option<Instant>,
     /// When the Ingestor's `maxPerMinute` allows the next write, if the queue has to wait for it.
-    paced_until: Option<Instant>,
+    throttled_until: Option<Instant>,
     parked: Option<Parked>,
     phase: Phase,
 }
 
-impl Drop for Queue {
+impl Drop for IngestorQueue {
     fn drop(&mut self) {
         self.publish_oldest_event(None);
         self.account.lock().crowded.remove(&self.claimed.log.id);
@@ -130,7 +130,7 @@ enum Phase {
     Closing,
 }
 
-impl Queue {
+impl IngestorQueue {
     fn new(
         shared: &Arc<Shared>,
         claimed: &Arc<ClaimedBucket>,
@@ -153,19 +153,19 @@ impl Queue {
             window: Window::default(),
             cursor: None,
             is_caught_up: false,
-            is_crowded: false,
+            is_at_skip_limit: false,
             seen_recoveries: 0,
             oldest_event_at: None,
             memory: None,
             unbudgeted_permit: None,
             fetching: None,
             writing: FuturesUnordered::new(),
-            acquiring: None,
-            permit: None,
+            permit_request: None,
+            write_permit: None,
             uncommitted: Vec::new(),
             committing: None,
             retry_at: None,
-            paced_until: None,
+            throttled_until: None,
             parked: None,
         }
     }
@@ -185,7 +185,7 @@ impl Queue {
                 return;
             }
             self.park_if_idle(now);
-            self.publish_oldest_event(self.window.front());
+            self.publish_oldest_event(self.window.oldest_accepted_at());
             let wake_at = self.next_wake();
             tokio::select! {
                 biased;
@@ -193,8 +193,8 @@ impl Queue {
                 Some((batch, written)) = self.writing.next() => self.on_written(batch, written),
                 (ends, outcome) = optional(&mut self.committing) => self.on_committed(ends, outcome),
                 outcome = optional(&mut self.fetching) => self.on_fetched(outcome),
-                permit = optional(&mut self.acquiring) => self.permit = Some(permit),
-                () = self.wake_up.notified() => self.on_more_events(),
+                permit = optional(&mut self.permit_request) => self.write_permit = Some(permit),
+                () = self.wake_up.notified() => self.on_wake_up(),
                 Ok(()) = self.spec_changes.changed() => self.apply_rate_limit().await,
                 Ok(()) = self.write_gate.changed() => {}
                 () = self.claimed.draining.cancelled(), if !self.is_draining() => self.begin_flush(),
@@ -227,12 +227,12 @@ impl Queue {
 
     /// Starts to fetch the next events from the journal, if the queue may read and has memory for them.
     fn start_fetch(&mut self, now: Instant) {
-        self.publish_crowded();
+        self.publish_skip_limit();
         let is_blocked = self.is_caught_up
             || self.fetching.is_some()
             || self.parked.is_some()
             || self.is_draining()
-            || self.window.passed_over() >= MAX_SKIPPED
+            || self.window.skipped_count() >= MAX_SKIPPED
             || self.retry_at.is_some_and(|at| at > now);
         if is_blocked {
             return;
@@ -273,12 +273,12 @@ impl Queue {
 
     /// Records for the Ingestor's status whether this queue has stopped reading, because it has skipped [`MAX_SKIPPED`]
     /// events behind failed writes.
-    fn publish_crowded(&mut self) {
-        let is_crowded = self.window.passed_over() >= MAX_SKIPPED;
-        if self.is_crowded != is_crowded && self.parked.is_none() {
-            self.is_crowded = is_crowded;
+    fn publish_skip_limit(&mut self) {
+        let is_at_limit = self.window.skipped_count() >= MAX_SKIPPED;
+        if self.is_at_skip_limit != is_at_limit && self.parked.is_none() {
+            self.is_at_skip_limit = is_at_limit;
             let (log, mut ledger) = (self.claimed.log.id, self.account.lock());
-            if is_crowded {
+            if is_at_limit {
                 ledger.crowded.insert(log);
             } else {
                 ledger.crowded.remove(&log);
@@ -289,19 +289,19 @@ impl Queue {
     /// Returns whether to fetch `wanted` more events: the window isn't full, and a throttled queue has at most `wanted`
     /// writes waiting. To make room, drops events that wait behind failed writes; the journal keeps them.
     fn has_room(&mut self, wanted: u32) -> bool {
-        let is_paced = wanted < FETCH_RECORDS;
+        let is_throttled = wanted < FETCH_RECORDS;
         let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
         let fits = |window: &Window, held_names: usize| {
             // Each Observation in the window is one write, except those that are held after failures.
             let writes = window.names().saturating_sub(held_names);
-            !is_full(window) && (writes <= wanted || !is_paced)
+            !is_half_full(window) && (writes <= wanted || !is_throttled)
         };
         if fits(&self.window, 0) {
             return true;
         }
         let ledger = self.account.lock();
-        let is_held = |name: &str| ledger.holds.attempts(name) > 0;
-        let has_skipped = !ledger.holds.is_free() && self.window.pass_over(is_held);
+        let is_held = |name: &str| ledger.holds.failure_count(name) > 0;
+        let has_skipped = !ledger.holds.is_empty() && self.window.skip_held_events(is_held);
         let held_names = self.window.held(is_held);
         drop(ledger);
         if has_skipped {
@@ -320,7 +320,7 @@ impl Queue {
         self.claimed.log.mark_answered(self.shared.clock.instant());
         let log = self.claimed.log.id;
         self.is_caught_up =
-            fetched.is_caught_up && !self.shared.slots.has_new_events(&self.uid, log);
+            fetched.is_caught_up && !self.shared.running_queues.has_new_events(&self.uid, log);
         if let Some(memory) = fetched.memory {
             match &mut self.memory {
                 Some(reserved) => reserved.merge(memory),
@@ -333,10 +333,10 @@ impl Queue {
             self.admit(decided);
         }
         self.wake_gathered();
-        if let Some(trouble) = fetched.trouble {
-            self.hold_writes(NO_NAME, &trouble);
+        if let Some(trouble) = fetched.blocker {
+            self.hold_writes(WHOLE_INGESTOR, &trouble);
             let now = self.shared.clock.instant();
-            self.retry_at = self.account.lock().holds.wait(now, NO_NAME);
+            self.retry_at = self.account.lock().holds.held_until(now, WHOLE_INGESTOR);
         }
         self.release_spare_memory();
     }
@@ -378,7 +378,8 @@ impl Queue {
     /// Starts to store the outcomes of finished events in the journal. Only one commit runs at a time.
     fn start_commit(&mut self, now: Instant) {
         self.collect_outcomes();
-        let must_wait = self.retry_at.is_some_and(|at| at > now) || !self.shared.is_gate_open();
+        let must_wait =
+            self.retry_at.is_some_and(|at| at > now) || !self.shared.is_write_gate_open();
         if self.committing.is_some() || self.uncommitted.is_empty() || must_wait {
             return;
         }
@@ -387,7 +388,7 @@ impl Queue {
         let clock = Arc::clone(&self.shared.clock);
         let commit = async move {
             let commit = claimed.subscription.commit(&uid, ends.clone());
-            let outcome = claimed.log.track(&*clock, commit).await;
+            let outcome = claimed.log.track_call(&*clock, commit).await;
             (ends, outcome)
         };
         self.committing = Some(commit.boxed());
@@ -403,8 +404,8 @@ impl Queue {
         self.shared.count_finished(self.claimed.bucket, ends.len());
         for end in &ends {
             self.shared.metrics.ended(end.items);
-            if let Some(letter) = end.letters.last() {
-                let message = format!("{}: {}", letter.reason, letter.message);
+            if let Some(dead_letter) = end.letters.last() {
+                let message = format!("{}: {}", dead_letter.reason, dead_letter.message);
                 self.account.lock().letter = Some(RecentFailure {
                     at_and_why: (self.shared.clock.now(), message),
                     spec: self.window.spec(end.position),
@@ -413,7 +414,7 @@ impl Queue {
         }
         self.window.committed(&ends);
         self.release_spare_memory();
-        if is_full(&self.window) {
+        if is_half_full(&self.window) {
             self.wake_gathered();
         }
     }
@@ -421,7 +422,7 @@ impl Queue {
 
 /// Returns whether the window of events in memory has reached half of any limit. It is refilled only below that, so
 /// that each fetch is large enough to be worth its cost.
-fn is_full(window: &Window) -> bool {
+fn is_half_full(window: &Window) -> bool {
     window.len() >= MAX_RECORDS / 2
         || window.items() >= MAX_ITEMS / 2
         || window.bytes() >= MAX_BYTES / 2

@@ -23,7 +23,7 @@ use super::{
     metrics::Metrics,
     queue::{Batch, ItemEnd, Work},
     storage::Storage,
-    verdict::{DeadReason, Verdict, after_plain, verdict},
+    verdict::{DeadReason, Verdict, verdict, verdict_after_dry_run},
 };
 use decide::{aggregate, pipeline::DedupKind};
 use pacing::{hold::HoldReason, limiter::Limiter, pace::Signal};
@@ -97,7 +97,7 @@ impl Writer {
 
     /// Returns a writer for Ingestors whose writes have failed. If its calls fail, too, that says nothing new about
     /// the API server, so they don't change how many writes this core makes at once.
-    pub(super) fn probing(&self) -> Self {
+    pub(super) fn for_trial_writes(&self) -> Self {
         Self {
             adapts_limiter: false,
             ..self.clone()
@@ -117,7 +117,7 @@ impl Writer {
             .instrument(span.clone())
             .await;
         if let Some(trouble) = &written.trouble {
-            context::failed(&span, trouble.reason.as_str(), &trouble.message);
+            context::record_failure(&span, trouble.reason.as_str(), &trouble.message);
         }
         written
     }
@@ -141,7 +141,7 @@ impl Writer {
                 DedupKind::Event | DedupKind::Fingerprint { .. } => {
                     self.create_with_unique_ids(first, items).await
                 }
-                DedupKind::Aggregate { .. } => self.aggregate(first, items).await,
+                DedupKind::Aggregate { .. } => self.write_aggregate(first, items).await,
             };
             let failure = match attempt {
                 Ok(ends) => return Written::finished(ends),
@@ -176,12 +176,12 @@ impl Writer {
         items: &[Work],
     ) -> Result<Vec<ItemEnd>, Failure> {
         let stored = self.create_or_read(first).await?;
-        let mut ends = outcomes_against(items, &stored.metadata.annotations);
+        let mut ends = item_outcomes(items, &stored.metadata.annotations);
         for (work, end) in items.iter().zip(&mut ends) {
-            let is_reused = matches!(end, ItemEnd::Dead(letter) if *letter.reason == *DeadReason::KeyReused.as_str());
-            if let Some(renamed) = is_reused.then(|| object::with_own_id(work)).flatten() {
+            let is_id_reused = matches!(end, ItemEnd::Dead(letter) if *letter.reason == *DeadReason::KeyReused.as_str());
+            if let Some(renamed) = is_id_reused.then(|| object::with_unique_id(work)).flatten() {
                 let stored = self.create_or_read(&renamed).await?;
-                *end = outcome_against(&renamed, &stored.metadata.annotations);
+                *end = item_outcome(&renamed, &stored.metadata.annotations);
             }
         }
         Ok(ends)
@@ -202,7 +202,7 @@ impl Writer {
 
     async fn create(&self, work: &Work, spec: ObservationSpec) -> Result<Stored, Failure> {
         let (namespace, name) = (&*work.home.namespace, work.item.name.as_str());
-        let body = object::to_create(work, spec);
+        let body = object::creation_body(work, spec);
         let created = self.observations.create(namespace, name, body);
         let stored = self.call(Verb::Create, created).await?;
         self.storage.record_created(namespace);
@@ -211,16 +211,16 @@ impl Writer {
     }
 
     /// Adds `items` to the Observation that counts them, or creates it if it doesn't exist (`BeginAnew`).
-    async fn aggregate(&self, first: &Work, items: &[Work]) -> Result<Vec<ItemEnd>, Failure> {
+    async fn write_aggregate(&self, first: &Work, items: &[Work]) -> Result<Vec<ItemEnd>, Failure> {
         let (namespace, name) = (&*first.home.namespace, first.item.name.as_str());
         let read = self.observations.get(namespace, name);
         match self.call(Verb::Get, read).await {
             Ok(object) => self.add_to_aggregate(items, object).await,
             Err(failure) if verdict(&failure) == Verdict::BeginAnew => {
-                let further = items.iter().skip(1).map(|work| (work.id, &work.item.spec));
-                let spec = aggregate::add(first.item.spec.clone(), further);
+                let other_items = items.iter().skip(1).map(|work| (work.id, &work.item.spec));
+                let spec = aggregate::add(first.item.spec.clone(), other_items);
                 let stored = self.create(first, spec).await?;
-                Ok(outcomes_against(items, &stored.metadata.annotations))
+                Ok(item_outcomes(items, &stored.metadata.annotations))
             }
             Err(failure) => Err(failure),
         }
@@ -232,9 +232,13 @@ impl Writer {
         items: &[Work],
         object: Observation,
     ) -> Result<Vec<ItemEnd>, Failure> {
-        let none = BTreeMap::new();
-        let annotations = object.metadata.annotations.as_ref().unwrap_or(&none);
-        let ends = outcomes_against(items, annotations);
+        let no_annotations = BTreeMap::new();
+        let annotations = object
+            .metadata
+            .annotations
+            .as_ref()
+            .unwrap_or(&no_annotations);
+        let ends = item_outcomes(items, annotations);
         let is_counted = |work: &Work| aggregate::covers(&object.spec.applied, work.id);
         let uncounted: Vec<_> = items.iter().filter(|work| !is_counted(work)).collect();
         let Some(first) = uncounted.first() else {
@@ -242,7 +246,7 @@ impl Writer {
         };
         let (namespace, name) = (&*first.home.namespace, first.item.name.as_str());
         let additions = uncounted.iter().map(|work| (work.id, &work.item.spec));
-        let body = object::with_sum(object, additions);
+        let body = object::aggregate_update_body(object, additions);
         let updated = self.observations.update(namespace, name, body);
         self.call(Verb::Update, updated).await?;
         for work in uncounted {
@@ -254,11 +258,11 @@ impl Writer {
     /// Finds out why the API server refused an Observation, by a dry run with a harmless one. If that is accepted, the
     /// item becomes a dead letter. Otherwise the dry run's failure decides, usually for a hold.
     async fn diagnose_refusal(&self, work: &Work, failure: &Failure) -> Written {
-        let (name, body) = object::plain_probe(work);
+        let (name, body) = object::dry_run_observation(work);
         let dry_run = self.observations.dry_run(&work.home.namespace, &name, body);
         let dry_run = self.call(Verb::DryRun, dry_run).await;
         let cause = dry_run.as_ref().err().unwrap_or(failure);
-        match after_plain(dry_run.as_ref().copied()) {
+        match verdict_after_dry_run(dry_run.as_ref().copied()) {
             Verdict::Dead(DeadReason::Refused) => {
                 Written::dead(std::slice::from_ref(work), DeadReason::Refused, failure)
             }
@@ -328,22 +332,22 @@ fn is_transition_event(work: &Work) -> bool {
     work.item.spec.ended.is_some()
 }
 
-fn outcomes_against(items: &[Work], annotations: &BTreeMap<String, String>) -> Vec<ItemEnd> {
-    let outcome = |work| outcome_against(work, annotations);
+fn item_outcomes(items: &[Work], annotations: &BTreeMap<String, String>) -> Vec<ItemEnd> {
+    let outcome = |work| item_outcome(work, annotations);
     items.iter().map(outcome).collect()
 }
 
 /// Returns an item's outcome, given the annotations of the existing Observation with its name: observed if this item
 /// created it, and else usually a duplicate. The same event id with another payload gives a dead letter, unless the
 /// provider changes the payloads of redeliveries (`is_rewritten`).
-fn outcome_against(work: &Work, annotations: &BTreeMap<String, String>) -> ItemEnd {
+fn item_outcome(work: &Work, annotations: &BTreeMap<String, String>) -> ItemEnd {
     let annotation = |name: &str| annotations.get(name).map(String::as_str);
     if annotation(RECORD) == Some(work.id.to_string().as_str()) {
         return ItemEnd::Observed;
     }
     let payload = format!("{:?}", work.payload);
     if work.is_aggregate()
-        && annotation(RECORD).is_some_and(|made_by| aggregate::behind(work.id, made_by))
+        && annotation(RECORD).is_some_and(|made_by| aggregate::precedes_creator(work.id, made_by))
     {
         let message = "it was refused before another item of its record made the observation";
         return dead_letter(work, DeadReason::Refused, message.to_owned());
@@ -437,7 +441,7 @@ mod tests {
             (RECORD.to_owned(), first.id.to_string()),
             (PAYLOAD.to_owned(), format!("{:?}", PayloadDigest([1; 32]))),
         ]);
-        let outcome = |work: &Work| outcome_against(work, &annotations);
+        let outcome = |work: &Work| item_outcome(work, &annotations);
         assert!(matches!(outcome(&second), ItemEnd::Dead(_)));
         second.is_rewritten = true;
         assert_eq!(outcome(&second), ItemEnd::Deduplicated);

@@ -36,7 +36,7 @@ pub enum Failure {
     Forgotten { token: Option<Box<str>> },
     /// 403: the right or the kind is missing; API servers say the same for both. `missing` is the denied verb.
     Denied { missing: &'static str },
-    /// The answer is longer than [`LONGEST_PAGE`](crate::LONGEST_PAGE), and was not read to its end.
+    /// The answer is longer than [`MAX_PAGE_BYTES`](crate::MAX_PAGE_BYTES), and was not read to its end.
     TooLong,
     /// The API server refuses the request, such as one with a selector that it doesn't support.
     Refused(String),

@@ -26,21 +26,21 @@ use base::Millis;
 use self::watch::GRANTED_AFTER;
 use crate::{
     Ask, Failure, FeedState, Following, Found, Gap, Initial, List, Missed, Now, Object, Progress,
-    REPORT_REFUSALS_FROM, Scope, Trouble, Version, WatchPosition, backoff, sweep::Sweep,
+    REPORT_AFTER_REFUSALS, Scope, Trouble, Version, WatchPosition, backoff, sweep::Sweep,
 };
 
 /// Maximum number of objects in a page and in a batch for the journal, as in Kubernetes' own clients.
-pub const MOST_OBJECTS: usize = 500;
+pub const MAX_BATCH_OBJECTS: usize = 500;
 
 /// Size of a full batch of objects for the journal, in bytes. Pages of lists are made about as large:
-/// [`MOST_OBJECTS`] objects of 2 KiB each, or fewer larger ones. An Ingestor that reads a list needs four times as
+/// [`MAX_BATCH_OBJECTS`] objects of 2 KiB each, or fewer larger ones. An Ingestor that reads a list needs four times as
 /// much memory: for two batches, and for a page once as text and once as parsed objects.
-pub const MOST_BYTES: usize = 1024 * 1024;
+pub const MAX_BATCH_BYTES: usize = 1024 * 1024;
 
 /// Maximum size of a page of a list, in bytes. API servers limit the number of objects in a page and not its bytes,
 /// so that it may be far longer than the pages before it. A single object always fits: etcd stores at most 1.5 MiB
 /// of it, and JSON needs at most six bytes for each of these.
-pub const LONGEST_PAGE: usize = 16 * 1024 * 1024;
+pub const MAX_PAGE_BYTES: usize = 16 * 1024 * 1024;
 
 /// If a page of a list was too long to read, the next try asks for a page with this many times fewer objects.
 const PAGE_SHRINK_FACTOR: usize = 4;
@@ -50,7 +50,7 @@ const FIRST_PAGE_LIMIT: usize = 16;
 
 /// How long a source asks the API server to keep a watch open. An open watch goes on after the right to it is
 /// withdrawn, so it must end soon.
-pub const WATCH: Duration = Duration::from_secs(55);
+pub const WATCH_TIMEOUT: Duration = Duration::from_secs(55);
 
 /// Shortest and longest wait of a source after a failure of the API server. With its jitter, a thousand sources
 /// don't come back at one moment after an outage.
@@ -65,7 +65,7 @@ const JOURNAL_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Durat
 const STALLED_WAIT: Duration = Duration::from_secs(10);
 
 /// Number of successive failures of the API server from which the status reports them. Fewer mostly end by themselves.
-const REPORT_FAILURES_FROM: u32 = 4;
+const REPORT_AFTER_FAILURES: u32 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
@@ -103,14 +103,14 @@ struct Buffer {
 /// journal. The caller sends the requests and the objects.
 #[derive(Debug)]
 pub struct Feed {
-    following: Following,
+    settings: Following,
     progress: Progress,
     /// Position at which another core stopped. That core may have sent a few later changes, but nobody knows which.
     inherited_position: Option<WatchPosition>,
     /// Position up to which changes were read; `None`: nothing was read yet.
     position: Option<WatchPosition>,
     /// Last time at which this core knew all changes. It stays the same while a list is read to catch up.
-    complete_at: Option<Millis>,
+    last_synced_at: Option<Millis>,
     step: Step,
     buffer: Buffer,
     /// Batch that is being sent to the journal: its number of objects, and the position after it.
@@ -124,7 +124,7 @@ pub struct Feed {
     /// Version of an earlier list whose sweep is over: it is done, or the API server has dropped that list.
     swept_version: Option<Version>,
     /// Position from which to watch. Set if the current list is read to its end while its sweep still runs.
-    after_sweep: Option<WatchPosition>,
+    position_after_sweep: Option<WatchPosition>,
     /// True if the API server has answered anything yet.
     has_answered: bool,
     /// `resourceVersion` that the API server last named as its current one.
@@ -144,10 +144,10 @@ impl Feed {
     pub fn new(following: Following, progress: Progress) -> Self {
         let is_new = progress.place.is_none();
         Self {
-            following,
+            settings: following,
             inherited_position: progress.place.clone(),
             position: progress.place.clone(),
-            complete_at: progress.time,
+            last_synced_at: progress.time,
             progress,
             step: Step::GetVersion,
             buffer: Buffer::default(),
@@ -156,7 +156,7 @@ impl Feed {
             is_gap_recorded: false,
             sweep: None,
             swept_version: None,
-            after_sweep: None,
+            position_after_sweep: None,
             has_answered: false,
             server_version: 0,
             // A new source doesn't resume from an old version, so its first watch can't fail with 410 Gone.
@@ -220,7 +220,7 @@ impl Feed {
     /// Returns whether more changes may be read from the watch. False while too many objects wait for the journal.
     #[must_use]
     pub const fn has_room(&self) -> bool {
-        self.buffer.objects.len() < MOST_OBJECTS && self.buffer.bytes < MOST_BYTES
+        self.buffer.objects.len() < MAX_BATCH_OBJECTS && self.buffer.bytes < MAX_BATCH_BYTES
     }
 
     /// Returns the next objects for the journal. `None`: there are none, or the previous batch has no answer yet.
@@ -265,7 +265,7 @@ impl Feed {
 
     /// Returns whether the source is starting, is up to date, is catching up, or is stalled by an error (`Stands`).
     #[must_use]
-    pub fn standing(&self) -> FeedState {
+    pub fn state(&self) -> FeedState {
         let trouble = self.api_trouble.as_ref().or(self.journal_trouble.as_ref());
         match (trouble, self.step) {
             (Some(trouble), _) => FeedState::Stands(trouble.clone()),
@@ -287,7 +287,7 @@ impl Feed {
             self.reset_sweep();
         }
         if was_restored || self.position.is_none() {
-            let position = match self.following.initial {
+            let position = match self.settings.initial {
                 Initial::Skip => WatchPosition::After(version),
                 Initial::Emit => WatchPosition::Within(List::default()),
             };
@@ -319,13 +319,13 @@ impl Feed {
                 self.step = Step::Continue;
             }
             Failure::TooLong => {
-                let message = format!("one of them has more than {LONGEST_PAGE} bytes");
+                let message = format!("one of them has more than {MAX_PAGE_BYTES} bytes");
                 self.stall(now, Trouble::Refused(message));
             }
             Failure::Refused(message) => self.stall(now, Trouble::Refused(message)),
             Failure::Lost { message, wait } => {
                 self.api_failures = self.api_failures.saturating_add(1);
-                if self.api_failures >= REPORT_FAILURES_FROM {
+                if self.api_failures >= REPORT_AFTER_FAILURES {
                     self.api_trouble = Some(Trouble::Lost(message));
                 }
                 let delay = backoff(self.api_failures, API_BACKOFF, jitter);
@@ -339,7 +339,7 @@ impl Feed {
         let Step::AwaitsDiscovery(verb) = self.step else {
             return;
         };
-        let within_namespace = self.following.scope == Scope::Namespace;
+        let within_namespace = self.settings.scope == Scope::Namespace;
         let trouble = match discovery {
             Found::Nothing => Trouble::NoKind,
             Found::Unwatchable => Trouble::Unwatchable,
@@ -368,10 +368,10 @@ impl Feed {
         self.in_flight = None;
         self.buffer = Buffer::default();
         self.position.clone_from(&self.progress.place);
-        self.complete_at = self.progress.time;
+        self.last_synced_at = self.progress.time;
         self.reset_sweep();
         self.journal_failures = self.journal_failures.saturating_add(1);
-        if self.journal_failures >= REPORT_REFUSALS_FROM {
+        if self.journal_failures >= REPORT_AFTER_REFUSALS {
             self.journal_trouble = Some(trouble);
         }
         let wait = backoff(self.journal_failures, JOURNAL_BACKOFF, jitter);
@@ -385,12 +385,12 @@ impl Feed {
 
     /// Records that changes were read up to `position`. It is committed once the journal has the buffered objects.
     fn advance_to(&mut self, now: Now, position: WatchPosition) {
-        let time = match (&position, self.complete_at) {
+        let time = match (&position, self.last_synced_at) {
             // During a relist after 410 Gone, changes are still missing, so the old time stays until the last page.
             (WatchPosition::Within(list), Some(time)) if list.above.is_some() => time,
             _ => now.wall,
         };
-        (self.position, self.complete_at) = (Some(position.clone()), Some(time));
+        (self.position, self.last_synced_at) = (Some(position.clone()), Some(time));
         self.buffer.checkpoint = Some((position, time));
         self.commit_if_idle();
     }
@@ -414,9 +414,9 @@ impl Feed {
     }
 
     /// Records that changes since the last commit may be missing, as a new gap or by extending the last one.
-    fn record_gap(&mut self, now: Now, missed: Missed) {
+    fn record_gap(&mut self, now: Now, cause: Missed) {
         let gap = Gap {
-            missed,
+            missed: cause,
             since: self.progress.time.unwrap_or(now.wall),
             until: now.wall,
         };

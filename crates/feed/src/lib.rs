@@ -24,12 +24,12 @@ mod sweep;
 pub mod tails;
 
 pub use ask::{Ask, Failure, FeedState, Found, Trouble};
-pub use feed::{Feed, LONGEST_PAGE, MOST_BYTES, MOST_OBJECTS, WATCH};
+pub use feed::{Feed, MAX_BATCH_BYTES, MAX_BATCH_OBJECTS, MAX_PAGE_BYTES, WATCH_TIMEOUT};
 pub use object::{Object, Page, Unreadable, WatchEvent};
 pub use position::{Following, Gap, Initial, List, Missed, Now, Progress, Scope, WatchPosition};
 
 /// Number of successive refusals of the journal from which the status reports them. One mostly ends by itself.
-const REPORT_REFUSALS_FROM: u32 = 2;
+const REPORT_AFTER_REFUSALS: u32 = 2;
 
 /// Returns the exponential backoff after `failures` in a row. `jitter`, from 0 to 1, shortens it by up to a quarter,
 /// so that many sources don't retry at the same moment.

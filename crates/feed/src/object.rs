@@ -53,9 +53,9 @@ pub enum WatchEvent {
     /// An object was made, or has begun to match the selectors.
     Added(Object),
     /// An object was changed.
-    Put(Object),
+    Modified(Object),
     /// An object has gone, or doesn't match the selectors any more.
-    Gone(Object),
+    Deleted(Object),
     /// A bookmark of the Kubernetes API: the watch has sent all changes up to this version.
     Bookmark(Version),
     /// The API server ends the watch with an error.
@@ -128,9 +128,9 @@ struct Fields<'a>(Vec<(String, &'a RawValue)>);
 
 impl<'de: 'a, 'a> Deserialize<'de> for Fields<'a> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Each;
+        struct FieldsVisitor;
 
-        impl<'de> Visitor<'de> for Each {
+        impl<'de> Visitor<'de> for FieldsVisitor {
             type Value = Fields<'de>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -146,7 +146,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for Fields<'a> {
             }
         }
 
-        deserializer.deserialize_map(Each)
+        deserializer.deserialize_map(FieldsVisitor)
     }
 }
 
@@ -154,13 +154,13 @@ impl<'de: 'a, 'a> Deserialize<'de> for Fields<'a> {
 ///
 /// # Errors
 /// The text is no list of objects, or an object has no UID, or a version is no number.
-pub fn page(body: &[u8]) -> Result<Page, Unreadable> {
+pub fn parse_page(body: &[u8]) -> Result<Page, Unreadable> {
     let list: WireList<'_> = serde_json::from_slice(body)?;
     let kind = list.kind.as_deref();
     let kind = kind.and_then(|kind| kind.strip_suffix("List"));
     let list_fields = [("apiVersion", list.api_version.as_deref()), ("kind", kind)];
     let items = list.items.unwrap_or_default().into_iter();
-    let objects: Result<Vec<_>, _> = items.map(|item| object(item, &list_fields)).collect();
+    let objects: Result<Vec<_>, _> = items.map(|item| parse_object(item, &list_fields)).collect();
     Ok(Page {
         objects: objects?,
         version: parse_version(list.metadata.resource_version)?,
@@ -172,7 +172,7 @@ pub fn page(body: &[u8]) -> Result<Page, Unreadable> {
 ///
 /// # Errors
 /// The text is no message of a watch, or an object has no UID, or a version is no number.
-pub fn change(line: &[u8]) -> Result<WatchEvent, Unreadable> {
+pub fn parse_watch_event(line: &[u8]) -> Result<WatchEvent, Unreadable> {
     let event: WireEvent<'_> = serde_json::from_slice(line)?;
     Ok(match event.kind.as_str() {
         "BOOKMARK" => {
@@ -187,18 +187,21 @@ pub fn change(line: &[u8]) -> Result<WatchEvent, Unreadable> {
                 message: status.message.unwrap_or_default(),
             }
         }
-        "DELETED" => WatchEvent::Gone(Object {
+        "DELETED" => WatchEvent::Deleted(Object {
             gone: true,
-            ..object(event.object, &[])?
+            ..parse_object(event.object, &[])?
         }),
-        "ADDED" => WatchEvent::Added(object(event.object, &[])?),
-        _ => WatchEvent::Put(object(event.object, &[])?),
+        "ADDED" => WatchEvent::Added(parse_object(event.object, &[])?),
+        _ => WatchEvent::Modified(parse_object(event.object, &[])?),
     })
 }
 
 /// Parses an object of a list or a watch, and drops its `managedFields`. The items of a list may lack `apiVersion` and
 /// `kind`, so `list_fields` has the list's values, which are added where they are missing.
-fn object(raw: &RawValue, list_fields: &[(&str, Option<&str>)]) -> Result<Object, Unreadable> {
+fn parse_object(
+    raw: &RawValue,
+    list_fields: &[(&str, Option<&str>)],
+) -> Result<Object, Unreadable> {
     let Fields(fields) = serde_json::from_str(raw.get())?;
     let has = |name: &str| fields.iter().any(|(field, _)| field == name);
     let mut body = Vec::with_capacity(raw.get().len() + 64);
@@ -280,7 +283,7 @@ mod tests {
                   "metadata": { "uid": "u2", "resourceVersion": "8" } },
             ],
         });
-        let page = page(list.to_string().as_bytes()).unwrap();
+        let page = parse_page(list.to_string().as_bytes()).unwrap();
         assert_eq!((page.version, page.next.as_deref()), (90, Some("abc")));
         assert_eq!(
             parsed(&page.objects[0]),
@@ -302,7 +305,7 @@ mod tests {
     #[test]
     fn empty_last_page_is_parsed() {
         let list = br#"{"metadata":{"resourceVersion":"5","continue":""},"items":null}"#;
-        let page = page(list).unwrap();
+        let page = parse_page(list).unwrap();
         assert_eq!((page.objects.len(), page.version, page.next), (0, 5, None));
     }
 
@@ -312,11 +315,11 @@ mod tests {
             let object = json!({ "kind": "X", "metadata": { "uid": "u", "resourceVersion": "9" } });
             json!({ "type": kind, "object": object }).to_string()
         };
-        let read = |text: &str| change(text.as_bytes()).unwrap();
+        let read = |text: &str| parse_watch_event(text.as_bytes()).unwrap();
         assert!(matches!(read(&line("ADDED")), WatchEvent::Added(one) if one.version == 9));
-        assert!(matches!(read(&line("MODIFIED")), WatchEvent::Put(one) if one.version == 9));
+        assert!(matches!(read(&line("MODIFIED")), WatchEvent::Modified(one) if one.version == 9));
         let deleted = read(&line("DELETED"));
-        assert!(matches!(deleted, WatchEvent::Gone(one) if one.id() == "object/u/deleted"));
+        assert!(matches!(deleted, WatchEvent::Deleted(one) if one.id() == "object/u/deleted"));
         assert_eq!(read(&line("BOOKMARK")), WatchEvent::Bookmark(9));
         let gone = r#"{"type":"ERROR","object":{"kind":"Status","code":410,"message":"too old"}}"#;
         let (code, message) = (410, "too old".to_owned());
@@ -327,7 +330,7 @@ mod tests {
     fn missing_uid_or_version_is_refused() {
         let error_for = |metadata: Value| {
             let line = json!({ "type": "ADDED", "object": { "metadata": metadata } });
-            change(line.to_string().as_bytes()).unwrap_err()
+            parse_watch_event(line.to_string().as_bytes()).unwrap_err()
         };
         let no_uid = error_for(json!({ "resourceVersion": "9" }));
         assert!(matches!(no_uid, Unreadable::NoUid));
@@ -339,7 +342,7 @@ mod tests {
     fn arbitrary_text_never_panics() {
         proptest::proptest!(|(bytes: Vec<u8>, text: String)| {
             for one in [&bytes[..], text.as_bytes()] {
-                drop((page(one), change(one)));
+                drop((parse_page(one), parse_watch_event(one)));
             }
         });
     }

@@ -112,15 +112,16 @@ impl Gap {
     /// gap may have lost deletions, while `other` has only lost intermediate versions (`Replaced`).
     pub(crate) fn covers(&self, other: &Self) -> bool {
         let is_same = (self.missed, self.since) == (other.missed, other.since);
-        let is_worse = matches!(self.missed, Missed::Deletions | Missed::Restored);
-        is_same || (is_worse && other.missed == Missed::Replaced && other.since <= self.until)
+        let may_lose_deletions = matches!(self.missed, Missed::Deletions | Missed::Restored);
+        is_same
+            || (may_lose_deletions && other.missed == Missed::Replaced && other.since <= self.until)
     }
 }
 
 impl WatchPosition {
     /// Returns the newest `resourceVersion` that the source has seen. The API server must have reached it, unless
     /// it was restored to an earlier state.
-    pub(crate) fn newest(&self) -> Version {
+    pub(crate) fn newest_version(&self) -> Version {
         match self {
             Self::After(version) => *version,
             Self::Within(list) => list.first.max(list.above).unwrap_or_default(),

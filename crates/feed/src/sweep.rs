@@ -32,8 +32,8 @@ pub(crate) struct Sweep {
 }
 
 impl Remaining {
-    fn from_token(next: Option<Box<str>>) -> Self {
-        next.map_or(Self::Nothing, Self::After)
+    fn from_token(continue_token: Option<Box<str>>) -> Self {
+        continue_token.map_or(Self::Nothing, Self::After)
     }
 }
 

@@ -25,8 +25,8 @@ use base::Millis;
 use bytes::Bytes;
 
 use crate::{
-    FeedState, Gap, MOST_BYTES, MOST_OBJECTS, Missed, Now, Object, REPORT_REFUSALS_FROM, Trouble,
-    backoff,
+    FeedState, Gap, MAX_BATCH_BYTES, MAX_BATCH_OBJECTS, Missed, Now, Object, REPORT_AFTER_REFUSALS,
+    Trouble, backoff,
     pod::{self, ContainerLog},
 };
 
@@ -51,14 +51,14 @@ const ENDED_BACKOFF: (Duration, Duration) = (Duration::from_secs(5), FAILURE_BAC
 /// Largest difference, in nanoseconds, between the times of two lines that may stand in a log in the wrong order.
 /// At most `MAX_HELD_LINES` lines are out of order.
 const REORDER_NANOS: i64 = 1_000_000_000;
-const MAX_HELD: usize = 1_000;
+const MAX_HELD_LINES: usize = 1_000;
 
 /// Maximum size, in bytes, of the log lines that are held back after a log was opened again, until it is clear
 /// whether they were read before. It is the size of the longest line.
 const MAX_HELD_BYTES: usize = 256 * 1024;
 
 /// If one log can't be read this many times in a row, the Ingestor's status says that its logs are read late.
-const FAILING_FROM: u32 = 3;
+const REPORT_AFTER_FAILURES: u32 = 3;
 
 /// How often to check that the right to read logs is still granted. An open log goes on after it is withdrawn.
 const PROBE_EVERY: Duration = Duration::from_secs(55);
@@ -88,7 +88,7 @@ pub struct Mark {
 
 /// The last log line of a container that the journal has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Last {
+pub struct LineCursor {
     /// The container's restart count when the log line was written.
     pub restarts: u32,
     pub mark: Mark,
@@ -96,10 +96,10 @@ pub struct Last {
 
 /// Progress of a source of log lines, which is stored so that another core can continue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Lines {
+pub struct TailsProgress {
     /// Only log lines that were written from this time on become events.
     pub since: Millis,
-    pub last: BTreeMap<Container, Last>,
+    pub last: BTreeMap<Container, LineCursor>,
     /// Containers that have ended for good, and of which the journal has all lines, with their last restart counts.
     pub ended: BTreeMap<Container, u32>,
     /// Number of log lines that were sent to the journal.
@@ -118,12 +118,12 @@ pub struct Line {
     pub mark: Mark,
     pub text: Bytes,
     /// True if `text` is only the beginning of a longer log line.
-    pub is_cut: bool,
+    pub is_truncated: bool,
 }
 
 /// Request for the log of a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Log {
+pub struct LogRequest {
     pub container: Container,
     /// The Pod's name.
     pub pod: Box<str>,
@@ -137,7 +137,7 @@ pub struct Log {
 
 /// Why the log of a container can't be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unread {
+pub enum LogError {
     /// The right to read logs is missing.
     Denied,
     /// The API server has no such log.
@@ -169,7 +169,7 @@ struct OpenLog {
     /// something fails in the middle of an answer.
     ends_with_error: bool,
     /// Last line of the container that had been read when this log was opened.
-    read_before: Option<Last>,
+    last_read_at_open: Option<LineCursor>,
 }
 
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
@@ -182,8 +182,8 @@ struct Tail {
     /// True if the Pod has appeared since the Pods were last listed from the beginning ([`Tails::relist_pods`]).
     is_listed: bool,
     is_deleted: bool,
-    last_stored: Option<Last>,
-    last_read: Option<Last>,
+    last_stored: Option<LineCursor>,
+    last_read: Option<LineCursor>,
     /// Restart count of the container's last run whose log was read to its end.
     completed_run: Option<u32>,
     /// Restart count of the container's last run whose log was followed until the API server ended its answer. The
@@ -202,7 +202,7 @@ struct Tail {
 /// Batch of log lines on its way to the journal.
 #[derive(Debug, Default)]
 struct InFlight {
-    last_lines: BTreeMap<Container, Last>,
+    last_lines: BTreeMap<Container, LineCursor>,
     count: u64,
     /// When the oldest line was written.
     oldest: Millis,
@@ -214,7 +214,7 @@ struct InFlight {
 pub struct Tails {
     /// Name of the only container whose log is followed in each Pod; `None`: all.
     only_container: Option<Box<str>>,
-    progress: Lines,
+    progress: TailsProgress,
     tails: BTreeMap<Container, Tail>,
     buffer: Vec<Line>,
     buffer_bytes: usize,
@@ -232,13 +232,13 @@ pub struct Tails {
     journal_failures: u32,
     journal_trouble: Option<Trouble>,
     /// Containers whose log lines the journal didn't take. The lines are read again, as long as they are there.
-    unstored: BTreeSet<Container>,
+    to_reread: BTreeSet<Container>,
 }
 
 impl Tails {
     /// Creates a source of log lines that continues from the stored `progress`.
     #[must_use]
-    pub fn new(only_container: Option<Box<str>>, progress: Lines) -> Self {
+    pub fn new(only_container: Option<Box<str>>, progress: TailsProgress) -> Self {
         Self {
             only_container,
             progress,
@@ -249,9 +249,9 @@ impl Tails {
     /// Updates the tracked containers from Pods that were added, changed or deleted.
     pub fn update_pods(&mut self, now: Now, pods: &[Object]) {
         self.needs_scan = true;
-        let since = self.progress.since.0.div_euclid(1_000);
+        let since_seconds = self.progress.since.0.div_euclid(1_000);
         for object in pods {
-            let Some(pod) = pod::parse(&object.body, since) else {
+            let Some(pod) = pod::parse(&object.body, since_seconds) else {
                 continue;
             };
             for status in pod.containers {
@@ -273,7 +273,7 @@ impl Tails {
     /// Returns whether more log lines may be read. False while too many lines wait for the journal.
     #[must_use]
     pub const fn has_room(&self) -> bool {
-        self.buffer.len() < MOST_OBJECTS && self.buffer_bytes < MOST_BYTES
+        self.buffer.len() < MAX_BATCH_OBJECTS && self.buffer_bytes < MAX_BATCH_BYTES
     }
 
     /// Returns whether log lines were read that still have to be sent to the journal.
@@ -289,8 +289,8 @@ impl Tails {
         }
         let lines = std::mem::take(&mut self.buffer);
         self.buffer_bytes = 0;
-        let as_last = |line: &Line| (line.container.clone(), line.as_last());
-        let last_lines = lines.iter().map(as_last);
+        let cursor_of = |line: &Line| (line.container.clone(), line.cursor());
+        let last_lines = lines.iter().map(cursor_of);
         let oldest = lines.iter().map(|line| line.mark.millis()).min();
         self.in_flight = Some(InFlight {
             last_lines: last_lines.collect(),
@@ -303,7 +303,7 @@ impl Tails {
     /// Records that the journal has stored the batch in flight: counts its lines, and advances each container's cursor.
     /// `too_large` is the number of lines that the journal left out because of their size.
     pub fn on_appended(&mut self, now: Now, too_large: u64) {
-        self.unstored.clear();
+        self.to_reread.clear();
         (self.journal_failures, self.journal_trouble) = (0, None);
         let Some(batch) = self.in_flight.take() else {
             return;
@@ -334,7 +334,7 @@ impl Tails {
         let mut lost_since = None;
         for (container, time) in dropped {
             if self.tails.contains_key(&container) {
-                self.unstored.insert(container);
+                self.to_reread.insert(container);
             } else {
                 lost_since = Some(time.min(lost_since.unwrap_or(time)));
             }
@@ -343,11 +343,11 @@ impl Tails {
             self.record_gap(now, Missed::Lines, lost_since);
         }
         self.journal_failures = self.journal_failures.saturating_add(1);
-        if self.journal_failures >= REPORT_REFUSALS_FROM {
+        if self.journal_failures >= REPORT_AFTER_REFUSALS {
             self.journal_trouble = Some(trouble);
         }
-        let until = now.instant + backoff(self.journal_failures, FAILURE_BACKOFF, jitter);
-        self.reset_refusals_if_idle();
+        let retry_at = now.instant + backoff(self.journal_failures, FAILURE_BACKOFF, jitter);
+        self.clear_journal_error_if_idle();
         self.needs_scan = true;
         let followed = self.tails.iter_mut().filter(|(_, tail)| tail.is_followed);
         for (container, tail) in followed {
@@ -356,35 +356,35 @@ impl Tails {
             tail.last_read = tail.last_stored;
             (tail.completed_run, tail.followed_to_end) = (completed_run, completed_run);
             tail.is_at_end = false;
-            tail.step = Step::Waiting(until);
+            tail.step = Step::Waiting(retry_at);
         }
     }
 
     /// Removes a container from those whose lines have to be read again after the journal refused them.
-    fn clear_unstored(&mut self, container: &Container) {
-        if self.unstored.remove(container) {
-            self.reset_refusals_if_idle();
+    fn cancel_reread(&mut self, container: &Container) {
+        if self.to_reread.remove(container) {
+            self.clear_journal_error_if_idle();
         }
     }
 
     /// Clears the journal's error state if no lines are left to send or to read again. Normally the next successful
     /// append clears it, but without lines there is no next append.
-    fn reset_refusals_if_idle(&mut self) {
+    fn clear_journal_error_if_idle(&mut self) {
         let is_idle = self.buffer.is_empty() && self.in_flight.is_none();
-        if is_idle && self.unstored.is_empty() {
+        if is_idle && self.to_reread.is_empty() {
             (self.journal_failures, self.journal_trouble) = (0, None);
         }
     }
 
     /// Returns the state of the source of log lines, which is meaningful once the Pods are known.
     #[must_use]
-    pub fn standing(&self) -> FeedState {
+    pub fn state(&self) -> FeedState {
         // A denial is reported only while a log is left to read: without a request, nothing would ever clear it.
         let has_unread = |tail: &Tail| tail.next_run_to_read().is_some();
         let is_denied = self.is_denied && self.tails.values().any(has_unread);
         match &self.journal_trouble {
             _ if is_denied => FeedState::Stands(Trouble::Forbidden("get")),
-            Some(refused) => FeedState::Stands(refused.clone()),
+            Some(trouble) => FeedState::Stands(trouble.clone()),
             None if self.is_failing || self.journal_failures > 0 => FeedState::CatchesUp,
             None => FeedState::Follows,
         }
@@ -392,7 +392,7 @@ impl Tails {
 
     /// Returns for each container the last log line that is in the journal, and the counts of lines and gaps.
     #[must_use]
-    pub const fn progress(&self) -> &Lines {
+    pub const fn progress(&self) -> &TailsProgress {
         &self.progress
     }
 
@@ -415,9 +415,9 @@ impl Mark {
 
 impl Line {
     /// Returns the cursor that points at this line: its container's restart count, and its place in the log.
-    const fn as_last(&self) -> Last {
+    const fn cursor(&self) -> LineCursor {
         let (restarts, mark) = (self.restarts, self.mark);
-        Last { restarts, mark }
+        LineCursor { restarts, mark }
     }
 
     /// Returns the id of the event that this log line becomes.

@@ -76,21 +76,21 @@ const NAT64: Ipv6Net = v6(0x0064, 0xff9b, 0, 96);
 /// The address is neither public nor allowed. The error names the kind of address with its article, such as "a
 /// private".
 pub fn check(address: IpAddr, allowed: &[IpNet]) -> Result<(), &'static str> {
-    if is_in(address, allowed) {
+    if is_in_networks(address, allowed) {
         return Ok(());
     }
-    let special = match to_canonical(address) {
+    let special_range = match to_canonical(address) {
         IpAddr::V4(address) => range_name(&V4, |network| network.contains(&address)),
         IpAddr::V6(Ipv6Addr::LOCALHOST) => Some(LOOPBACK),
         IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Some(UNSPECIFIED),
         IpAddr::V6(address) => range_name(&V6, |network| network.contains(&address))
             .or_else(|| (!GLOBAL.contains(&address)).then_some(RESERVED)),
     };
-    special.map_or(Ok(()), Err)
+    special_range.map_or(Ok(()), Err)
 }
 
 /// Returns whether one of the networks contains the address.
-pub(crate) fn is_in(address: IpAddr, networks: &[IpNet]) -> bool {
+pub(crate) fn is_in_networks(address: IpAddr, networks: &[IpNet]) -> bool {
     let canonical = to_canonical(address);
     let contains = |network: &IpNet| network.contains(&address) || network.contains(&canonical);
     networks.iter().any(contains)

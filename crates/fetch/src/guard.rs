@@ -49,7 +49,7 @@ struct Inner {
 
 /// Addresses of metadata services in private ranges, not in link-local ones as elsewhere: EC2's, that of EKS Pod
 /// Identity, and Google's. They are refused whatever networks are allowed.
-const METADATA: [IpAddr; 3] = [
+const METADATA_ADDRESSES: [IpAddr; 3] = [
     IpAddr::V6(Ipv6Addr::new(0xfd00, 0x0ec2, 0, 0, 0, 0, 0, 0x0254)),
     IpAddr::V6(Ipv6Addr::new(0xfd00, 0x0ec2, 0, 0, 0, 0, 0, 0x0023)),
     IpAddr::V6(Ipv6Addr::new(0xfd20, 0x00ce, 0, 0, 0, 0, 0, 0x0254)),
@@ -63,7 +63,7 @@ impl Guard {
 
     /// Creates an HTTP client that runs at most `max_requests` requests at once, whatever their hosts.
     #[must_use]
-    pub fn with_places(options: Options, max_requests: usize) -> Self {
+    pub fn with_max_requests(options: Options, max_requests: usize) -> Self {
         Self::with_slots(options, RequestSlots::new(max_requests, max_requests))
     }
 
@@ -147,7 +147,7 @@ impl Guard {
         &self,
         request: &Request<Full<Bytes>>,
         target: &Target,
-        limit: usize,
+        max_body_bytes: usize,
         networks: &[IpNet],
         keep_alive: &mut KeepAlive,
     ) -> Result<Response<Bytes>, Error> {
@@ -176,7 +176,7 @@ impl Guard {
             (fresh, response)
         };
         let response = connection
-            .read_body(response, request.method(), &target.host, limit)
+            .read_body(response, request.method(), &target.host, max_body_bytes)
             .await?;
         keep_alive.0 = Some(connection);
         Ok(response)
@@ -225,12 +225,15 @@ impl Guard {
             Err(source) => return Err(Error::Resolve { host, source }),
         };
         // The metadata services of clouds are refused even within an allowed network.
-        if addresses.iter().any(|it| METADATA.contains(&it.ip())) {
+        if addresses
+            .iter()
+            .any(|it| METADATA_ADDRESSES.contains(&it.ip()))
+        {
             let range = "a link-local";
             return Err(Error::Refused { host, range });
         }
         if target.is_http {
-            addresses.retain(|address| address::is_in(address.ip(), networks));
+            addresses.retain(|address| address::is_in_networks(address.ip(), networks));
             if addresses.is_empty() {
                 return Err(Error::Url("must begin with https://"));
             }
@@ -238,7 +241,7 @@ impl Guard {
         }
         let mut refused_range = None;
         addresses.retain(|address| {
-            if address::is_in(address.ip(), networks) {
+            if address::is_in_networks(address.ip(), networks) {
                 return true;
             }
             let checked = address::check(address.ip(), &options.allowed);

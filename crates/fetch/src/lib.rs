@@ -68,9 +68,9 @@ impl Resolve for SystemResolver {
 
 /// DNS resolver that finds no host, for a process that must not send requests.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Nowhere;
+pub struct NullResolver;
 
-impl Resolve for Nowhere {
+impl Resolve for NullResolver {
     fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
         let refused = io::Error::new(io::ErrorKind::NotFound, "this process asks nobody");
         Box::pin(std::future::ready(Err(refused)))

@@ -52,11 +52,11 @@ impl Trust {
 /// Builds a TLS client config that trusts the platform's roots and the CA certificates in `pem`.
 fn config(pem: &[u8]) -> Result<ClientConfig, Error> {
     let trust_error = |error: rustls::Error| Error::Trust(error.to_string());
-    let extra: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    let extra = extra.map_err(|error| Error::Trust(error.to_string()))?;
+    let extra_roots: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+    let extra_roots = extra_roots.map_err(|error| Error::Trust(error.to_string()))?;
     let provider = Arc::new(aws_lc_rs::default_provider());
     let verifier =
-        Verifier::new_with_extra_roots(extra, Arc::clone(&provider)).map_err(trust_error)?;
+        Verifier::new_with_extra_roots(extra_roots, Arc::clone(&provider)).map_err(trust_error)?;
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(trust_error)?

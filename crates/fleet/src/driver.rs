@@ -32,7 +32,7 @@ use coordination::{
     records::Life,
     replica::Replica,
 };
-use ops::kube::trouble::Trouble;
+use ops::kube::trouble::LogThrottle;
 
 /// Monotonic clock of the replica. It begins at the wall clock's time at the start of the process, so that Leases
 /// show times that people can read.
@@ -65,7 +65,7 @@ pub(super) struct ReportedState {
     owned_buckets: BTreeSet<Bucket>,
     map_version: u64,
     /// Reasons for which the API server refused writes. A reason that lasts isn't logged each time.
-    write_refusals: Trouble<Arc<str>>,
+    write_refusals: LogThrottle<Arc<str>>,
 }
 
 /// Requests that have no answer yet. `requests` go to the API server. `surveys` ask journals and statuses for their
@@ -364,7 +364,11 @@ impl Driver {
             Event::WriteRefused(why) => {
                 metrics.writes_refused.inc();
                 let now = self.clock.clock.instant();
-                if self.reported.write_refusals.is_news(Arc::clone(&why), now) {
+                if self
+                    .reported
+                    .write_refusals
+                    .should_log(Arc::clone(&why), now)
+                {
                     warn!(%why, "the API server refused a write");
                 }
             }

@@ -164,7 +164,7 @@ pub fn start(
     check_certificate(&me, &ports.credentials)?;
     let lease_duration = Seconds(u32::try_from(timing.lease.as_secs()).unwrap_or(u32::MAX));
     let request_timeout = timing.request;
-    let name = NameGuard::new(&me, timing.lease);
+    let name_guard = NameGuard::new(&me, timing.lease);
     let replica = Replica::new(me.clone(), timing, assign, seed, Protocol::default())?;
     let metrics = Metrics::register(registry)?;
     let clock = driver::Monotonic::start(Arc::clone(&ports.clock));
@@ -196,7 +196,7 @@ pub fn start(
         inbox: Arc::default(),
         ended: CancellationToken::new(),
         clock: clock.clone(),
-        namesake: name.subscribe(),
+        namesake: name_guard.subscribe(),
     };
     let driver = Driver {
         replica: Arc::clone(&handle.replica),
@@ -211,7 +211,7 @@ pub fn start(
             clock: ports.clock,
             metrics: metrics.clone(),
         },
-        name_guard: name,
+        name_guard,
         work: ports.work,
         clock,
         metrics,

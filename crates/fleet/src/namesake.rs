@@ -29,7 +29,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of nonces that this process remembers. A nonce is a random number that the process writes into its member
 /// Lease when it joins the fleet, to recognize the Lease as its own. While it writes a new one, the Lease still
 /// shows the one before, so it must remember more than one.
-const MAX_CLAIMS: usize = 4;
+const MAX_NONCES: usize = 4;
 
 /// Another process that lives under the same Pod name as this one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ struct Lease {
 pub(super) struct NameGuard {
     me: Me,
     stale_after: Duration,
-    own_claims: VecDeque<u64>,
+    own_nonces: VecDeque<u64>,
     /// True if a namesake has pushed this process out of the fleet. Then only the Lease can show that the namesake has
     /// ended, and a refusing port can't: otherwise the two might push each other out again and again.
     was_displaced: bool,
@@ -93,7 +93,7 @@ impl NameGuard {
         Self {
             me: me.clone(),
             stale_after,
-            own_claims: VecDeque::new(),
+            own_nonces: VecDeque::new(),
             was_displaced: false,
             lease: Arc::new(watch::Sender::new(None)),
             namesake: watch::Sender::new(None),
@@ -142,13 +142,13 @@ impl NameGuard {
         object: Object,
         op: Op,
     ) -> BoxFuture<'static, Answer> {
-        let Some(claim) = self.joining_claim(&object, &op) else {
+        let Some(nonce) = self.joining_nonce(&object, &op) else {
             return Box::pin(objects.request(object, op));
         };
-        if !self.own_claims.contains(&claim) {
-            self.own_claims.push_back(claim);
-            if self.own_claims.len() > MAX_CLAIMS {
-                self.own_claims.pop_front();
+        if !self.own_nonces.contains(&nonce) {
+            self.own_nonces.push_back(nonce);
+            if self.own_nonces.len() > MAX_NONCES {
+                self.own_nonces.pop_front();
             }
         }
         let namesake = self.live_namesake();
@@ -173,7 +173,7 @@ impl NameGuard {
 
     /// Returns the random nonce (`claim`) that a request writes into this process's member Lease, if the process joins
     /// the fleet by this request.
-    fn joining_claim(&self, object: &Object, op: &Op) -> Option<u64> {
+    fn joining_nonce(&self, object: &Object, op: &Op) -> Option<u64> {
         let (Op::Create(record) | Op::Replace { record, .. }) = op else {
             return None;
         };
@@ -200,7 +200,7 @@ impl NameGuard {
         let is_elsewhere = self.was_displaced || record.address != self.me.address;
         let is_alive = record.life == Life::Live
             && !is_writer_gone
-            && !self.own_claims.contains(&record.claim);
+            && !self.own_nonces.contains(&record.claim);
         (is_alive && is_elsewhere).then(|| Namesake {
             holder: record.holder.clone(),
             address: Arc::clone(&record.address),

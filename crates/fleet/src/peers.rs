@@ -59,7 +59,7 @@ pub(super) struct Peers {
     hello: watch::Sender<Option<Arc<Hello>>>,
     /// This replica's greeting, without its identity.
     hello_template: Hello,
-    links: BTreeMap<PodName, Peer>,
+    by_pod: BTreeMap<PodName, Peer>,
     pub(super) gossip: Gossip,
     probes_started: u64,
     announced_at: Moment,
@@ -97,7 +97,7 @@ impl Peers {
             net,
             hello,
             hello_template,
-            links: BTreeMap::new(),
+            by_pod: BTreeMap::new(),
             gossip: Gossip::new(seed),
             probes_started: 0,
             announced_at: Moment(0),
@@ -122,7 +122,7 @@ impl Peers {
     }
 
     fn connections(&self) -> impl Iterator<Item = &Connection> {
-        let peers = self.links.values();
+        let peers = self.by_pod.values();
         peers.filter_map(|peer| peer.connection.as_ref())
     }
 
@@ -138,24 +138,24 @@ impl Peers {
             .into_iter()
             .map(|record| (record.holder.pod.clone(), Arc::clone(&record.address)))
             .collect();
-        for (pod, peer) in &mut self.links {
+        for (pod, peer) in &mut self.by_pod {
             peer.address = live.get(pod).cloned();
         }
-        self.links.retain(|pod, peer| {
+        self.by_pod.retain(|pod, peer| {
             let is_dead = dead.iter().any(|record| record.holder.pod == *pod);
             let is_recent = now.since(peer.last_heard) < LEASELESS_RETENTION;
             let is_remembered = !is_dead && peer.hello.is_some() && is_recent;
             peer.address.is_some() || peer.connection.is_some() || is_remembered
         });
         for (pod, address) in live {
-            let peer = self.links.entry(pod).or_default();
+            let peer = self.by_pod.entry(pod).or_default();
             peer.address.get_or_insert(address);
         }
         self.dial_all();
     }
 
     fn dial_all(&mut self) {
-        let pods: Vec<_> = self.links.keys().cloned().collect();
+        let pods: Vec<_> = self.by_pod.keys().cloned().collect();
         for pod in pods {
             self.dial_if_needed(&pod);
         }
@@ -166,7 +166,7 @@ impl Peers {
         if *pod <= self.net.local_pod || self.hello.borrow().is_none() {
             return;
         }
-        let Some(peer) = self.links.get_mut(pod) else {
+        let Some(peer) = self.by_pod.get_mut(pod) else {
             return;
         };
         // An open connection is kept even if the Lease has a new address. The new one is dialed once it closes.
@@ -201,7 +201,7 @@ impl Peers {
                 refused,
             } => {
                 // Only the latest probe counts: an older one must not pass for fresh evidence.
-                if let Some(peer) = self.links.get_mut(&pod)
+                if let Some(peer) = self.by_pod.get_mut(&pod)
                     && peer.probe.as_ref().is_some_and(|(id, _)| *id == probe_id)
                 {
                     peer.ports_refuse = refused;
@@ -214,7 +214,7 @@ impl Peers {
     /// Registers a new connection to another replica. Repeats this replica's greeting if its identity has changed since
     /// the handshake.
     fn on_opened(&mut self, now: Moment, new: NewConnection) {
-        if !self.links.contains_key(&new.pod) && self.links.len() >= MAX_PEERS {
+        if !self.by_pod.contains_key(&new.pod) && self.by_pod.len() >= MAX_PEERS {
             return;
         }
         if let Some(local_hello) = &*self.hello.borrow()
@@ -224,7 +224,7 @@ impl Peers {
         }
         self.gossip.announce(now, &new.hello.holder);
         let (id, queue) = (new.id, new.queue);
-        let peer = self.links.entry(new.pod).or_default();
+        let peer = self.by_pod.entry(new.pod).or_default();
         peer.connection = Some(Connection { id, queue });
         peer.hello = Some(new.hello);
         peer.probe = None;
@@ -242,7 +242,7 @@ impl Peers {
         connection: u64,
         payload: Payload,
     ) -> Option<Input> {
-        let peer = self.links.get_mut(pod);
+        let peer = self.by_pod.get_mut(pod);
         let peer = peer.filter(|peer| peer.uses(connection))?;
         peer.last_heard = now;
         match payload {
@@ -265,15 +265,15 @@ impl Peers {
 
     /// Handles the end of a connection, and begins to check whether anybody still listens at the peer's addresses.
     fn on_closed(&mut self, pod: &PodName, connection: u64) {
-        let peer = self.links.get_mut(pod);
+        let peer = self.by_pod.get_mut(pod);
         let Some(peer) = peer.filter(|peer| peer.uses(connection)) else {
             return;
         };
         peer.connection = None;
         self.probes_started += 1;
         let hello = peer.hello.as_deref();
-        let listens = hello.map(|hello| [&hello.address, &hello.admin]);
-        let addresses = listens.into_iter().flatten().filter(|at| !at.is_empty());
+        let listeners = hello.map(|hello| [&hello.address, &hello.admin]);
+        let addresses = listeners.into_iter().flatten().filter(|at| !at.is_empty());
         let probe = PortProbe {
             pod: pod.clone(),
             probe_id: self.probes_started,
@@ -307,13 +307,13 @@ impl Peers {
     /// Sends the gossip packets and the queued messages to other replicas.
     pub(super) fn flush(&mut self) {
         while let Some((pod, packet)) = self.gossip.poll_packet() {
-            let peer = self.links.get(&pod);
+            let peer = self.by_pod.get(&pod);
             if let Some(open) = peer.and_then(|peer| peer.connection.as_ref()) {
                 self.net.send(&open.queue, Kind::Gossip(packet.to_vec()));
             }
         }
         for (receiver, message) in std::mem::take(&mut self.outgoing) {
-            if let Some(peer) = self.links.get(&receiver.pod)
+            if let Some(peer) = self.by_pod.get(&receiver.pod)
                 && let (Some(open), Some(hello)) = (&peer.connection, &peer.hello)
                 && hello.holder == receiver
             {
@@ -334,7 +334,7 @@ impl Peers {
     ) -> (Vec<Input>, Option<Moment>) {
         let (mut reports, mut deadlines) = (Vec::new(), Vec::new());
         let mut unknown_to_gossip = Vec::new();
-        for peer in self.links.values_mut() {
+        for peer in self.by_pod.values_mut() {
             let Some(holder) = peer.hello.as_ref().map(|hello| hello.holder.clone()) else {
                 continue;
             };

@@ -23,7 +23,7 @@ use coordination::port::{Input, Object};
 use ops::kube::{
     call::percent,
     lines::Lines,
-    trouble::{MISSING_WAIT, Trouble, explained, tell},
+    trouble::{LogThrottle, MISSING_WAIT, explained, log_if_actionable},
 };
 use wire::FleetNames;
 
@@ -113,7 +113,7 @@ impl Watch {
         let mut known = BTreeSet::new();
         let mut resume_version: Option<String> = None;
         let mut backoff = MIN_BACKOFF;
-        let mut trouble = Trouble::default();
+        let mut trouble = LogThrottle::default();
         loop {
             let previous_version = resume_version.clone();
             let watching = self.list_and_watch(&mut known, &mut resume_version, &mut backoff);
@@ -144,7 +144,7 @@ impl Watch {
     }
 
     /// Counts and logs a broken watch. Only a new, lasting problem is logged above the debug level.
-    fn log_interruption(&self, cause: &WatchError, backoff: Duration, trouble: &mut Trouble) {
+    fn log_interruption(&self, cause: &WatchError, backoff: Duration, trouble: &mut LogThrottle) {
         self.metrics.watches_broken.inc();
         let (error, watch) = (cause as &dyn std::error::Error, self.kind.log_name());
         let code = match cause {
@@ -158,9 +158,9 @@ impl Watch {
         let now = SystemClock.instant();
         // A first interruption is transient, unless its status code has a known cause, such as a missing CRD.
         let is_transient = backoff == MIN_BACKOFF && explained(self.kind.plural(), code).is_none();
-        if is_transient || !trouble.is_news(code, now) {
+        if is_transient || !trouble.should_log(code, now) {
             debug!(error, watch, "watch interrupted");
-        } else if !tell(self.kind.plural(), code, now) {
+        } else if !log_if_actionable(self.kind.plural(), code, now) {
             warn!(error, watch, "watch interrupted again");
         }
     }

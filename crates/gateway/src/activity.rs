@@ -38,7 +38,7 @@ pub(super) struct Activity {
     /// True if the client has sent the beginning of a request's header, but not yet all of it.
     is_reading_header: AtomicBool,
     /// Number of requests in progress on the connection.
-    requests: AtomicUsize,
+    in_flight: AtomicUsize,
     pub(super) has_unread_body: AtomicBool,
     /// Cancelled when the first request of the connection was answered.
     first_response: CancellationToken,
@@ -73,7 +73,7 @@ impl Activity {
             clock,
             phase_start_millis: AtomicU64::new(0),
             is_reading_header: AtomicBool::new(is_reading_header),
-            requests: AtomicUsize::new(0),
+            in_flight: AtomicUsize::new(0),
             has_unread_body: AtomicBool::new(false),
             first_response: CancellationToken::new(),
             certificates: None,
@@ -106,7 +106,7 @@ impl Activity {
         method: &str,
         chunked: bool,
     ) -> (InFlight, Option<Framing>) {
-        self.requests.fetch_add(1, Ordering::Relaxed);
+        self.in_flight.fetch_add(1, Ordering::Relaxed);
         let mut framing = None;
         if let Some(raw_header) = &self.raw_header {
             self.is_reading_header.store(false, Ordering::Relaxed);
@@ -136,7 +136,7 @@ impl Activity {
     /// Buffers the bytes that arrive between requests as the next raw header. The first of them starts the header
     /// timeout.
     fn record_http1_read(&self, bytes: &[u8], raw_header: &Mutex<Vec<u8>>) {
-        if bytes.is_empty() || self.requests.load(Ordering::Relaxed) > 0 {
+        if bytes.is_empty() || self.in_flight.load(Ordering::Relaxed) > 0 {
             return;
         }
         if !self.is_reading_header.swap(true, Ordering::Relaxed) {
@@ -152,7 +152,7 @@ impl Activity {
     pub(super) fn is_reading_http1_header(&self) -> bool {
         self.raw_header.is_some()
             && self.is_reading_header.load(Ordering::Relaxed)
-            && self.requests.load(Ordering::Relaxed) == 0
+            && self.in_flight.load(Ordering::Relaxed) == 0
     }
 
     /// Returns how long to wait until the connection's time limits are checked again. `None`: the connection must
@@ -162,7 +162,7 @@ impl Activity {
         header_timeout: Duration,
         idle_timeout: Duration,
     ) -> Option<Duration> {
-        if self.requests.load(Ordering::Relaxed) > 0 {
+        if self.in_flight.load(Ordering::Relaxed) > 0 {
             return Some(header_timeout);
         }
         let limit = if self.is_reading_header.load(Ordering::Relaxed) {
@@ -184,7 +184,7 @@ impl Drop for InFlight {
     fn drop(&mut self) {
         let activity = &self.0;
         activity.start_phase();
-        activity.requests.fetch_sub(1, Ordering::Relaxed);
+        activity.in_flight.fetch_sub(1, Ordering::Relaxed);
         // Only HTTP/2 connections, which keep no raw header, wait for their first response before a shutdown.
         if activity.raw_header.is_none() {
             activity.first_response.cancel();

@@ -14,7 +14,7 @@ use http_body_util::Full;
 
 use endpoint::{
     encoding,
-    handshake::Greeting,
+    handshake::HandshakeReply,
     problem::{self, Kind, Problem},
 };
 
@@ -44,9 +44,9 @@ pub(super) struct Answer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ResponseFormat {
     /// A JSON document. Many senders ignore it, because the response's status tells them enough.
-    Document,
+    Json,
     /// No body: Slack would show it to the user who gave a command or pressed a button.
-    Chat,
+    Empty,
     /// Twilio reads the body as markup that says how a message or a call continues.
     TwiMl,
 }
@@ -59,21 +59,21 @@ impl ResponseFormat {
             || media::essence(content_type).is_some_and(|name| name.eq_ignore_ascii_case(form));
         // Slack and Twilio send commands, messages and calls as forms. Their JSON requests get the usual response.
         match scheme {
-            "slack" if is_form() => Self::Chat,
+            "slack" if is_form() => Self::Empty,
             "twilio" if is_form() => Self::TwiMl,
-            _ => Self::Document,
+            _ => Self::Json,
         }
     }
 }
 
 /// Headers that differ between responses, but don't depend on their content.
 #[derive(Debug)]
-pub(super) struct Envelope {
+pub(super) struct ResponseMeta {
     request_id: HeaderValue,
     closes_connection: bool,
 }
 
-impl Envelope {
+impl ResponseMeta {
     /// Makes an HTTP/1 response say `Connection: close` if it `is_last`. HTTP/2 has no header for that.
     pub(super) fn new(request_id: HeaderValue, is_last: bool, version: http::Version) -> Self {
         Self {
@@ -119,18 +119,18 @@ impl Responder {
     }
 
     /// Creates the response to an accepted request.
-    pub(super) fn accepted(&self, answer: &Answer, envelope: Envelope) -> Response<Full<Bytes>> {
+    pub(super) fn accepted(&self, answer: &Answer, meta: ResponseMeta) -> Response<Full<Bytes>> {
         let (status, content_type, body) = match answer.format {
             _ if answer.status == StatusCode::NO_CONTENT => (answer.status, None, Bytes::new()),
-            ResponseFormat::Document => {
+            ResponseFormat::Json => {
                 let document = accepted_document(&answer.id);
                 (answer.status, Some("application/json"), document)
             }
-            ResponseFormat::Chat => (StatusCode::OK, None, Bytes::new()),
+            ResponseFormat::Empty => (StatusCode::OK, None, Bytes::new()),
             ResponseFormat::TwiMl => (StatusCode::OK, Some("text/xml"), TWIML.into()),
         };
         let location = answer.location.as_deref();
-        let mut response = self.response(status, (content_type, body), location, envelope);
+        let mut response = self.response(status, (content_type, body), location, meta);
         let headers = response.headers_mut();
         if answer.is_replay {
             headers.insert(REPLAYED, HeaderValue::from_static("true"));
@@ -142,33 +142,37 @@ impl Responder {
     }
 
     /// Creates the response to a provider's validation request, which is not an event.
-    pub(super) fn greeting(&self, greeting: Greeting, envelope: Envelope) -> Response<Full<Bytes>> {
-        let content = (Some(greeting.content_type), greeting.body.into());
-        let mut response = self.response(StatusCode::OK, content, None, envelope);
-        for (name, value) in greeting.headers {
+    pub(super) fn handshake(
+        &self,
+        reply: HandshakeReply,
+        meta: ResponseMeta,
+    ) -> Response<Full<Bytes>> {
+        let content = (Some(reply.content_type), reply.body.into());
+        let mut response = self.response(StatusCode::OK, content, None, meta);
+        for (name, value) in reply.headers {
             insert_text(response.headers_mut(), name, &value);
         }
         response
     }
 
     /// Creates the response to a load balancer's health check.
-    pub(super) fn healthy(&self, envelope: Envelope) -> Response<Full<Bytes>> {
+    pub(super) fn healthy(&self, meta: ResponseMeta) -> Response<Full<Bytes>> {
         let body = Bytes::from_static(b"ok\n");
         let content = (Some("text/plain; charset=utf-8"), body);
-        self.response(StatusCode::OK, content, None, envelope)
+        self.response(StatusCode::OK, content, None, meta)
     }
 
     /// Creates the response to a refused request.
     pub(super) fn problem(
         &self,
         problem: &Problem,
-        allow: Option<&HeaderValue>,
-        envelope: Envelope,
+        allowed_methods: Option<&HeaderValue>,
+        meta: ResponseMeta,
     ) -> Response<Full<Bytes>> {
         let status = problem.status;
-        let body = problem.to_json(envelope.request_id.to_str().unwrap_or_default());
+        let body = problem.to_json(meta.request_id.to_str().unwrap_or_default());
         let content = (Some(problem::MEDIA_TYPE), body.into());
-        let mut response = self.response(status, content, None, envelope);
+        let mut response = self.response(status, content, None, meta);
         let headers = response.headers_mut();
         if let Some(seconds) = problem.retry_seconds() {
             headers.insert(RETRY_AFTER, HeaderValue::from(seconds));
@@ -181,9 +185,9 @@ impl Responder {
             insert_text(headers, ACCEPT_ENCODING, encoding::ACCEPTED);
         }
         if status == StatusCode::METHOD_NOT_ALLOWED
-            && let Some(allow) = allow
+            && let Some(allowed_methods) = allowed_methods
         {
-            headers.insert(ALLOW, allow.clone());
+            headers.insert(ALLOW, allowed_methods.clone());
         }
         if let Some(limit) = problem.limit {
             // draft-ietf-httpapi-ratelimit-headers-10
@@ -203,13 +207,13 @@ impl Responder {
         status: StatusCode,
         (content_type, body): Content,
         location: Option<&str>,
-        envelope: Envelope,
+        meta: ResponseMeta,
     ) -> Response<Full<Bytes>> {
         let mut response = Response::new(Full::new(body));
         *response.status_mut() = status;
         let headers = response.headers_mut();
         headers.clone_from(&self.headers);
-        headers.insert(REQUEST_ID, envelope.request_id);
+        headers.insert(REQUEST_ID, meta.request_id);
         let content_type = content_type.map(HeaderValue::from_static);
         let location = location.and_then(|location| HeaderValue::from_str(location).ok());
         for (name, value) in [(CONTENT_TYPE, content_type), (LOCATION, location)] {
@@ -218,7 +222,7 @@ impl Responder {
                 None => headers.remove(name),
             };
         }
-        if envelope.closes_connection {
+        if meta.closes_connection {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         response

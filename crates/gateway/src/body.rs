@@ -148,7 +148,9 @@ impl BodyMemory {
     /// Returns the counters of all bodies, of this body's client, and of its tenant.
     fn counters(&self) -> [Option<&ByteCounter>; 3] {
         let budget = &*self.budget;
-        let client = self.client_index.and_then(|at| budget.clients.get(at));
+        let client = self
+            .client_index
+            .and_then(|index| budget.clients.get(index));
         let tenant = budget.tenants.get(self.tenant_index);
         [Some(&budget.total), client, tenant]
     }

@@ -24,7 +24,7 @@ use kube::core::ObjectMeta;
 
 pub use self::input::{Action, Found, Input, Listing, NamespaceRead, Settled, Unreadable};
 use self::{entry::Entry, key_objects::AllKeyObjects};
-use super::secrets::{Holder, SecretRead, WatchKey};
+use super::secrets::{KeySource, SecretRead, WatchKey};
 use api::{Ingestor, paths, tenant::Allowance};
 use base::IngestorUid;
 use endpoint::{routes::Table, tenant::Tenant};
@@ -34,7 +34,7 @@ use verify::EndpointInfo;
 pub type Name = (String, String);
 
 /// Ingestors, oldest first, by the namespace and path at which they want their endpoint. The oldest gets the path.
-type Claims = BTreeMap<Name, BTreeSet<(Option<Timestamp>, String)>>;
+type PathClaims = BTreeMap<Name, BTreeSet<(Option<Timestamp>, String)>>;
 
 /// Properties of a namespace in the cluster: its UID, and the limits that its endpoints share.
 #[derive(Debug)]
@@ -55,7 +55,7 @@ pub struct Catalog {
     unreadable: BTreeMap<Name, IngestorUid>,
     /// Names of all Ingestors that exist, by UID, also of Ingestors that can't be parsed.
     by_uid: HashMap<IngestorUid, Name>,
-    claims: Claims,
+    path_claims: PathClaims,
     namespaces: HashMap<String, Namespace>,
     /// Limits, such as the rate limit, for endpoints whose Namespace object the gateway hasn't read yet.
     default_allowance: Allowance,
@@ -68,12 +68,12 @@ pub struct Catalog {
     vacated_paths: Vec<(Arc<str>, IngestorUid)>,
     /// Ingestors whose route and facts the next [`Catalog::settle`] computes again.
     dirty: BTreeSet<Name>,
-    deleted: Vec<IngestorUid>,
+    deleted_uids: Vec<IngestorUid>,
     /// Deleted Ingestors whose data the journal must still remove, each with the number of failed attempts.
     to_forget: Vec<(IngestorUid, u32)>,
     /// Namespaces whose Ingestors haven't been listed yet. `None`: the gateway waits for one list of the Ingestors
     /// of all namespaces.
-    unlisted: Option<BTreeSet<String>>,
+    unlisted_namespaces: Option<BTreeSet<String>>,
     namespaces_listed: bool,
     published_synced: bool,
 }
@@ -85,7 +85,7 @@ impl Catalog {
     pub fn new(public_url: &str, scope: &[String]) -> Self {
         Self {
             public_url: public_url.trim_end_matches('/').to_owned(),
-            unlisted: (!scope.is_empty()).then(|| scope.iter().cloned().collect()),
+            unlisted_namespaces: (!scope.is_empty()).then(|| scope.iter().cloned().collect()),
             ..Self::default()
         }
     }
@@ -109,11 +109,11 @@ impl Catalog {
     pub fn apply(&mut self, input: Input) {
         match input {
             Input::IngestorsListed(listed) => {
-                self.unlisted = Some(BTreeSet::new());
+                self.unlisted_namespaces = Some(BTreeSet::new());
                 self.list_ingestors(None, listed);
             }
             Input::IngestorsListedIn(namespace, listed) => {
-                if let Some(unlisted) = &mut self.unlisted {
+                if let Some(unlisted) = &mut self.unlisted_namespaces {
                     unlisted.remove(&namespace);
                 }
                 self.list_ingestors(Some(&namespace), listed);
@@ -133,15 +133,15 @@ impl Catalog {
             Input::NamespaceDeleted(name) => {
                 self.namespaces.remove(&name);
             }
-            Input::Secret(name, read) => self.put_key_object(Holder::Secret, name, read),
+            Input::Secret(name, read) => self.put_key_object(KeySource::Secret, name, read),
             Input::SecretsListed(namespace, listed) => {
-                self.list_key_objects(Holder::Secret, &namespace, listed);
+                self.list_key_objects(KeySource::Secret, &namespace, listed);
             }
-            Input::ConfigMap(name, read) => self.put_key_object(Holder::ConfigMap, name, read),
+            Input::ConfigMap(name, read) => self.put_key_object(KeySource::ConfigMap, name, read),
             Input::ConfigMapsListed(namespace, listed) => {
-                self.list_key_objects(Holder::ConfigMap, &namespace, listed);
+                self.list_key_objects(KeySource::ConfigMap, &namespace, listed);
             }
-            Input::Url(name, read) => self.put_key_object(Holder::Url, name, read),
+            Input::Url(name, read) => self.put_key_object(KeySource::Url, name, read),
             Input::SecretsForbidden(key) => {
                 let objects = self.key_objects.get_mut(key.kind);
                 self.dirty.extend(objects.record_forbidden(key));
@@ -169,7 +169,7 @@ impl Catalog {
     pub fn settle(&mut self) -> Settled {
         let mut settled = Settled::default();
         let mut is_table_changed = self.published_synced != self.ingestors_listed();
-        for uid in std::mem::take(&mut self.deleted) {
+        for uid in std::mem::take(&mut self.deleted_uids) {
             is_table_changed = true;
             settled.facts.push((uid.clone(), None));
             settled.sources.push((uid.clone(), None));
@@ -219,10 +219,12 @@ impl Catalog {
                 settled.facts.push((entry.uid.clone(), Some(facts)));
             }
         }
-        for (kind, objects) in Holder::ALL.into_iter().zip(&mut self.key_objects.0) {
+        for (kind, objects) in KeySource::ALL.into_iter().zip(&mut self.key_objects.0) {
             let unread = objects.prune_and_take_unread().into_iter();
             settled.unread.extend(unread.map(|name| (kind, name)));
-            settled.watches.extend(objects.references.turned());
+            settled
+                .watches
+                .extend(objects.references.take_watch_changes());
         }
         if is_table_changed {
             self.published_synced = self.ingestors_listed();
@@ -239,7 +241,7 @@ impl Catalog {
 
     /// Returns the watch that reports changes of this Secret or `ConfigMap`, or fetches this URL regularly.
     #[must_use]
-    pub fn watch_of(&self, kind: Holder, (namespace, name): &Name) -> WatchKey {
+    pub fn watch_of(&self, kind: KeySource, (namespace, name): &Name) -> WatchKey {
         let references = &self.key_objects.get(kind).references;
         references.watch_of(namespace, name)
     }
@@ -254,18 +256,18 @@ impl Catalog {
             Some("namespaces are being read")
         } else if !self.storing_spec.is_empty() {
             Some("decision specs are being recorded")
-        } else if self.has_unread(Holder::Secret) {
+        } else if self.has_unread(KeySource::Secret) {
             Some("Secrets are being read")
-        } else if self.has_unread(Holder::ConfigMap) {
+        } else if self.has_unread(KeySource::ConfigMap) {
             Some("ConfigMaps are being read")
-        } else if self.has_unread(Holder::Url) {
+        } else if self.has_unread(KeySource::Url) {
             Some("keys are being fetched")
         } else {
             None
         }
     }
 
-    fn has_unread(&self, kind: Holder) -> bool {
+    fn has_unread(&self, kind: KeySource) -> bool {
         !self.key_objects.get(kind).unread.is_empty()
     }
 
@@ -276,7 +278,9 @@ impl Catalog {
     }
 
     fn ingestors_listed(&self) -> bool {
-        self.unlisted.as_ref().is_some_and(BTreeSet::is_empty)
+        self.unlisted_namespaces
+            .as_ref()
+            .is_some_and(BTreeSet::is_empty)
     }
 
     /// Replaces the Ingestors of one namespace, or of all, by those of a new list.
@@ -341,8 +345,8 @@ impl Catalog {
                 .get_mut(kind)
                 .add_reference(object, &name.1);
         }
-        if let Some(path) = entry.claim() {
-            let claimants = self.claims.entry(path.clone()).or_default();
+        if let Some(path) = entry.wanted_path() {
+            let claimants = self.path_claims.entry(path.clone()).or_default();
             claimants.insert((entry.created_at, name.1.clone()));
             self.mark_claimants_dirty(&path);
         }
@@ -362,7 +366,7 @@ impl Catalog {
         }
         if let Some(uid) = deleted_uid {
             self.by_uid.remove(&uid);
-            self.deleted.push(uid);
+            self.deleted_uids.push(uid);
         }
     }
 
@@ -377,8 +381,8 @@ impl Catalog {
                 .get_mut(kind)
                 .remove_reference(object, ingestor);
         }
-        if let Some(path) = entry.claim() {
-            if let Some(claimants) = self.claims.get_mut(&path) {
+        if let Some(path) = entry.wanted_path() {
+            if let Some(claimants) = self.path_claims.get_mut(&path) {
                 claimants.remove(&(entry.created_at, ingestor.clone()));
             }
             self.mark_claimants_dirty(&path);
@@ -387,21 +391,21 @@ impl Catalog {
 
     /// Marks the Ingestors as dirty that may have won or lost this path, and forgets a path that none wants.
     fn mark_claimants_dirty(&mut self, path: &Name) {
-        if let Some(claims) = self.claims.get(path) {
+        if let Some(claims) = self.path_claims.get(path) {
             // The first claimant owns the path. When a claim comes or goes, only the first two can have won or
             // lost it.
             let names = claims.iter().take(2).map(|(_, name)| name.clone());
             self.dirty.extend(names.map(|name| (path.0.clone(), name)));
             if claims.is_empty() {
-                self.claims.remove(path);
+                self.path_claims.remove(path);
             }
         }
     }
 
     /// Returns whether the Ingestor is the oldest of those that want the same endpoint path.
     fn owns_its_path(&self, name: &Name) -> bool {
-        let claim = self.entries.get(name).and_then(Entry::claim);
-        let claims = claim.and_then(|path| self.claims.get(&path));
+        let claim = self.entries.get(name).and_then(Entry::wanted_path);
+        let claims = claim.and_then(|path| self.path_claims.get(&path));
         claims
             .and_then(BTreeSet::first)
             .is_some_and(|(_, owner)| *owner == name.1)
@@ -410,21 +414,21 @@ impl Catalog {
     /// Records a namespace's UID and limits, and marks its Ingestors as dirty if one of the two has changed.
     fn apply_namespace(&mut self, name: String, read: NamespaceRead) {
         let NamespaceRead { uid, allowance } = read;
-        let unchanged = self.namespaces.get(&name).filter(|known| known.uid == uid);
-        let tenant = match unchanged {
+        let same_namespace = self.namespaces.get(&name).filter(|known| known.uid == uid);
+        let tenant = match same_namespace {
             Some(known) if *known.tenant.allowance() == allowance => return,
             Some(known) => known.tenant.with(allowance),
             None => Tenant::new(allowance),
         };
-        let following = self.entries.range((name.clone(), String::new())..);
-        let in_namespace = following.take_while(|((namespace, _), _)| *namespace == name);
+        let entries_from = self.entries.range((name.clone(), String::new())..);
+        let in_namespace = entries_from.take_while(|((namespace, _), _)| *namespace == name);
         self.dirty.extend(in_namespace.map(|(key, _)| key.clone()));
         let tenant = Arc::new(tenant);
         self.namespaces.insert(name, Namespace { uid, tenant });
     }
 
     /// Stores the content of a Secret, `ConfigMap` or URL, and marks the Ingestors that take keys from it as dirty.
-    fn put_key_object(&mut self, kind: Holder, name: Name, read: SecretRead) {
+    fn put_key_object(&mut self, kind: KeySource, name: Name, read: SecretRead) {
         let users = self.key_objects.get_mut(kind).put(name, read);
         self.dirty.extend(users);
     }
@@ -433,7 +437,7 @@ impl Catalog {
     /// dirty.
     fn list_key_objects(
         &mut self,
-        kind: Holder,
+        kind: KeySource,
         namespace: &str,
         listed: BTreeMap<String, SecretRead>,
     ) {

@@ -26,11 +26,11 @@ use tracing::debug;
 use super::{
     activity::{Activity, MAX_RAW_HEADER, Protocol},
     frames::PREFACE,
-    handler::{Origin, Shared},
+    handler::{ConnectionInfo, Shared},
     movable::Socket,
     remainder::DrainOnDrop,
     sender_score::SenderScore,
-    slots::{Slot, is_crowded},
+    slots::{Slot, is_near_limit},
     watched_socket::WatchedSocket,
 };
 
@@ -146,7 +146,7 @@ async fn wait_for_first_byte(
 fn idle_timeout(shared: &Shared, slot: &Slot<IpAddr>) -> Duration {
     let limits = &shared.options.limits;
     let open = usize::try_from(shared.metrics.connections.get()).unwrap_or_default();
-    if slot.is_crowded() || is_crowded(open, limits.connections) {
+    if slot.is_near_limit() || is_near_limit(open, limits.connections) {
         limits.idle_timeout.min(CROWDED_IDLE)
     } else {
         limits.idle_timeout
@@ -228,7 +228,7 @@ async fn serve_http(
             // GOAWAY lets the client finish its requests in flight. A new connection gets one response first, unless
             // the drain begins.
             let shutdown = async {
-                shared.leaving.cancelled().await;
+                shared.terminating.cancelled().await;
                 tokio::select! {
                     () = activity.first_response_sent() => {}
                     () = shared.draining.cancelled() => {}
@@ -291,7 +291,7 @@ async fn serve_request(
     }
     let chunked = request.headers().contains_key(TRANSFER_ENCODING);
     let (in_flight, framing) = activity.begin_request(request.method().as_str(), chunked);
-    let origin = Origin {
+    let connection_info = ConnectionInfo {
         peer,
         framing,
         has_unread_body: &activity.has_unread_body,
@@ -299,7 +299,7 @@ async fn serve_request(
     };
     let is_http2 = request.version() == http::Version::HTTP_2;
     let request = request.map(|body| DrainOnDrop::new(body, is_http2));
-    let response = shared.serve(request, origin).await;
+    let response = shared.serve(request, connection_info).await;
     drop(in_flight);
     Ok(response)
 }

@@ -17,7 +17,7 @@ use tracing::{info, warn};
 use super::{
     catalog::{Action, Catalog, Input, Name},
     handler::Shared,
-    secrets::{Holder, WatchKey},
+    secrets::{KeySource, WatchKey},
     watch,
 };
 use api::DecisionSpec;
@@ -47,11 +47,11 @@ const MAX_DOUBLINGS: u32 = 7;
 /// task has access to it.
 pub(super) struct ControlLoop {
     shared: Arc<Shared>,
-    log: Arc<dyn Log>,
+    journal: Arc<dyn Log>,
     endpoints: Arc<dyn Endpoints>,
     client: Client,
     catalog: Catalog,
-    gate: Gate,
+    ready_gate: Gate,
     sender: mpsc::Sender<Input>,
     inputs: mpsc::Receiver<Input>,
     /// Calls to the journal that are in progress: at most two per Ingestor.
@@ -82,11 +82,11 @@ impl ControlLoop {
             catalog: Catalog::new(public_url, namespaces)
                 .allowing(shared.options.limits.tenant)
                 .at_any_host(shared.options.public_url.is_none()),
-            log: Arc::clone(&shared.intake.store.log),
+            journal: Arc::clone(&shared.intake.store.journal),
             shared,
             endpoints,
             client,
-            gate,
+            ready_gate: gate,
             sender,
             inputs,
             journal_calls: FuturesUnordered::new(),
@@ -101,13 +101,13 @@ impl ControlLoop {
         let stop = self.shared.tasks.token();
         self.watch_all(&stop);
         loop {
-            let first = tokio::select! {
+            let first_input = tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
                 Some(done) = self.journal_calls.next() => done,
                 input = self.inputs.recv() => input,
             };
-            if let Some(input) = first {
+            if let Some(input) = first_input {
                 self.catalog.apply(input);
             }
             // Inputs that are ready already are applied too, so that one new routing table covers them all.
@@ -131,10 +131,10 @@ impl ControlLoop {
             scopes.push(None);
         }
         for scope in scopes {
-            let log = Arc::clone(&self.log);
+            let journal = Arc::clone(&self.journal);
             let (client, sender) = (self.client.clone(), self.sender.clone());
             let health = Arc::clone(&self.shared.watch_health);
-            let watching = watch::ingestors(client, scope, log, sender, stop.clone(), health);
+            let watching = watch::ingestors(client, scope, journal, sender, stop.clone(), health);
             tasks.spawn("gateway-ingestors", watching);
         }
         let (client, sender) = (self.client.clone(), self.sender.clone());
@@ -152,20 +152,20 @@ impl ControlLoop {
         if let Some(table) = changes.table {
             let routes = i64::try_from(table.len()).unwrap_or(i64::MAX);
             self.shared.metrics.routes.set(routes);
-            self.shared.intake.table.store(Arc::new(table));
+            self.shared.intake.routes.store(Arc::new(table));
         }
         self.shared.sources.update(changes.sources);
-        self.shared.intake.facts.update(changes.facts);
+        self.shared.intake.status_facts.update(changes.facts);
         self.update_key_watches(changes.watches, &changes.unread);
         self.forget_orphans();
         match self.catalog.waiting() {
             _ if self.shared.draining.is_cancelled() => {}
             None => {
                 self.was_ready = true;
-                self.gate.open();
+                self.ready_gate.open();
             }
             // Once the gateway is ready, a spec on its way into the journal doesn't make it unready.
-            Some(why) if !self.was_ready => self.gate.shut(why),
+            Some(why) if !self.was_ready => self.ready_gate.shut(why),
             Some(_) => {}
         }
     }
@@ -173,10 +173,10 @@ impl ControlLoop {
     /// Starts to store a decision spec, or to remove a deleted Ingestor's data. The result returns to the catalog as an
     /// input.
     fn start_journal_call(&self, action: Action) {
-        let log = Arc::clone(&self.log);
+        let journal = Arc::clone(&self.journal);
         let work: BoxFuture<'static, Option<Input>> = match action {
             Action::PutSpec { ingestor, text } => Box::pin(async move {
-                let put = match log.put_spec(&ingestor, text).await {
+                let put = match journal.put_spec(&ingestor, text).await {
                     Ok(digest) => Some(digest),
                     Err(error) => {
                         warn!(%ingestor, %error, "decision spec not recorded; trying again");
@@ -186,7 +186,9 @@ impl ControlLoop {
                 };
                 Some(Input::SpecPut { ingestor, put })
             }),
-            Action::Forget { ingestor, attempt } => Box::pin(forget(log, ingestor, attempt)),
+            Action::Forget { ingestor, attempt } => {
+                Box::pin(forget_ingestor(journal, ingestor, attempt))
+            }
         };
         self.journal_calls.push(work);
     }
@@ -196,10 +198,10 @@ impl ControlLoop {
     fn update_key_watches(
         &mut self,
         changed: BTreeMap<WatchKey, bool>,
-        unread: &BTreeSet<(Holder, Name)>,
+        unread: &BTreeSet<(KeySource, Name)>,
     ) {
-        let needless = changed.iter().filter(|(_, needed)| !**needed);
-        for (key, _) in needless {
+        let unneeded = changed.iter().filter(|(_, needed)| !**needed);
+        for (key, _) in unneeded {
             if let Some(watch) = self.key_watches.remove(key) {
                 watch.stop.cancel();
             }
@@ -224,13 +226,13 @@ impl ControlLoop {
         let rereads = Arc::<watch::RereadQueue>::default();
         let queue = Arc::clone(&rereads);
         let task_name = match key.kind {
-            Holder::Secret | Holder::ConfigMap => "gateway-secrets",
-            Holder::Url => "gateway-keys",
+            KeySource::Secret | KeySource::ConfigMap => "gateway-secrets",
+            KeySource::Url => "gateway-keys",
         };
         let watching = match key.kind {
-            Holder::Secret => watch::keys::<Secret>(client, key, sender, queue).boxed(),
-            Holder::ConfigMap => watch::keys::<ConfigMap>(client, key, sender, queue).boxed(),
-            Holder::Url => fetcher.refresh_regularly(key, sender, queue).boxed(),
+            KeySource::Secret => watch::keys::<Secret>(client, key, sender, queue).boxed(),
+            KeySource::ConfigMap => watch::keys::<ConfigMap>(client, key, sender, queue).boxed(),
+            KeySource::Url => fetcher.refresh_regularly(key, sender, queue).boxed(),
         };
         // The task is cancelled even in the middle of a send, so that its stale values can't arrive after those of a
         // newer watch.
@@ -248,7 +250,7 @@ impl ControlLoop {
         }
         self.has_forgotten_orphans = true;
         for (ingestor, _) in self.endpoints.tallies() {
-            let Some(spec) = self.log.spec_in_force(&ingestor) else {
+            let Some(spec) = self.journal.spec_in_force(&ingestor) else {
                 continue;
             };
             if !self.catalog.knows(&ingestor) && self.is_in_watched_namespace(&spec) {
@@ -269,8 +271,12 @@ impl ControlLoop {
 
 /// Tells the journal that an Ingestor was deleted. If the call fails, it is repeated at growing intervals, because
 /// a full disk may stay full for hours. If the journal is closing, the gateway makes the call after its next start.
-async fn forget(log: Arc<dyn Log>, ingestor: IngestorUid, attempt: u32) -> Option<Input> {
-    match log.forget(&ingestor).await {
+async fn forget_ingestor(
+    journal: Arc<dyn Log>,
+    ingestor: IngestorUid,
+    attempt: u32,
+) -> Option<Input> {
+    match journal.forget(&ingestor).await {
         Ok(()) => {
             info!(%ingestor, "Ingestor is gone, and the journal has forgotten it");
             None

@@ -10,7 +10,7 @@ use std::{
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use super::refusals::{RefusalLog, RefusedRequest, Unlogged};
+use super::refusals::{RefusalLog, RefusedRequest, SuppressedRefusals};
 use base::{IngestorUid, time::Clock};
 use endpoint::limits::{Quota, TokenBucket};
 use journal::{
@@ -28,7 +28,7 @@ const LOG_LINES_PER_SECOND: u32 = 10;
 const LOG_BURST: u32 = 100;
 
 #[derive(Debug)]
-pub(super) struct FactTable {
+pub(super) struct StatusFactTable {
     endpoints: Arc<dyn Endpoints>,
     clock: Arc<dyn Clock>,
     state: RwLock<ReportedFacts>,
@@ -38,7 +38,7 @@ pub(super) struct FactTable {
 
 #[derive(Debug, Default)]
 struct ReportedFacts {
-    facts: HashMap<IngestorUid, Facts>,
+    by_ingestor: HashMap<IngestorUid, Facts>,
     /// Ingestors whose part of the journal's disk space was full, and whether it was still full at the last check.
     /// The gateway must check this regularly, because no event reports that there is room again.
     full_shares: HashMap<IngestorUid, bool>,
@@ -61,17 +61,17 @@ impl ReportedFacts {
         let Some(facts) = facts else {
             self.refusals.remove(&ingestor);
             self.unreported.remove(&ingestor);
-            self.facts.remove(&ingestor);
+            self.by_ingestor.remove(&ingestor);
             return;
         };
         if facts.share_full {
             self.full_shares.insert(ingestor.clone(), true);
         }
-        self.facts.insert(ingestor, facts);
+        self.by_ingestor.insert(ingestor, facts);
     }
 }
 
-impl FactTable {
+impl StatusFactTable {
     pub(super) fn new(endpoints: Arc<dyn Endpoints>, clock: Arc<dyn Clock>) -> Self {
         Self {
             endpoints,
@@ -109,7 +109,7 @@ impl FactTable {
     /// Changes the facts for an Ingestor's status if the Ingestor is known, and wakes the readers.
     fn modify(&self, ingestor: &IngestorUid, change: impl FnOnce(&mut Facts)) {
         let mut state = self.state.write();
-        if let Some(mut facts) = state.facts.get(ingestor).cloned() {
+        if let Some(mut facts) = state.by_ingestor.get(ingestor).cloned() {
             change(&mut facts);
             state.put(ingestor.clone(), Some(facts));
         }
@@ -132,7 +132,7 @@ impl FactTable {
             return state.unrouted.record(refused, now, may_log);
         };
         // An Ingestor that is gone must not be added: nobody would remove it again.
-        if !state.facts.contains_key(ingestor) {
+        if !state.by_ingestor.contains_key(ingestor) {
             return None;
         }
         if !state.unreported.contains(ingestor) {
@@ -161,7 +161,10 @@ impl FactTable {
     }
 
     /// Returns the refused requests about which a log line is due, each with the name of the Ingestor, if any.
-    pub(super) fn take_unlogged(&self, now: Duration) -> Vec<(Option<Arc<str>>, Unlogged)> {
+    pub(super) fn take_unlogged(
+        &self,
+        now: Duration,
+    ) -> Vec<(Option<Arc<str>>, SuppressedRefusals)> {
         let may_log = || self.log_limit.take(now).is_ok();
         let mut state = self.state.write();
         let unrouted = state.unrouted.take_unlogged(now, may_log).into_iter();
@@ -218,11 +221,11 @@ impl FactTable {
     }
 }
 
-impl FactSource for FactTable {
+impl FactSource for StatusFactTable {
     /// Returns the facts for an Ingestor's status, with the current counts of refused requests.
     fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
         let state = self.state.read();
-        let mut facts = state.facts.get(ingestor)?.clone();
+        let mut facts = state.by_ingestor.get(ingestor)?.clone();
         let refusals = state.refusals.get(ingestor);
         facts.refused_requests = refusals.map_or_else(Vec::new, |(_, log)| log.requests());
         drop(state);
@@ -231,7 +234,7 @@ impl FactSource for FactTable {
     }
 
     fn all(&self) -> Vec<(IngestorUid, Facts)> {
-        let ingestors: Vec<_> = self.state.read().facts.keys().cloned().collect();
+        let ingestors: Vec<_> = self.state.read().by_ingestor.keys().cloned().collect();
         let with_facts = |uid| self.facts(&uid).map(|facts| (uid, facts));
         ingestors.into_iter().filter_map(with_facts).collect()
     }

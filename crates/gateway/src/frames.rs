@@ -59,8 +59,9 @@ impl FrameScanner {
 
     /// Reads the payload's length and the flags from a frame header that has just become complete.
     fn begin_frame(&mut self) {
-        let [a, b, c, kind, flags, ..] = self.frame_header;
-        self.payload_remaining = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
+        let [high, middle, low, kind, flags, ..] = self.frame_header;
+        self.payload_remaining =
+            usize::from(high) << 16 | usize::from(middle) << 8 | usize::from(low);
         if matches!(kind, HEADERS | CONTINUATION) {
             self.header_flags = Some(flags);
         }

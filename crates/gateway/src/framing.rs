@@ -9,7 +9,7 @@ pub(super) enum Framing {
     /// The chunked request has no `Content-Length`, as it should be.
     Clean,
     /// The request has both `Content-Length` and `Transfer-Encoding`, as in an attempt of request smuggling.
-    Both,
+    ConflictingLength,
     /// `Content-Length` can't be checked, because the client sent the request before it got the last response.
     Unknown,
 }
@@ -36,7 +36,7 @@ pub(super) fn check(raw: &[u8], method: &str) -> Framing {
         }
         let name = line.split(|byte| *byte == b':').next().unwrap_or_default();
         if name.trim_ascii().eq_ignore_ascii_case(b"content-length") {
-            return Framing::Both;
+            return Framing::ConflictingLength;
         }
     }
     Framing::Unknown
@@ -55,7 +55,11 @@ mod tests {
             "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\ncontent-LENGTH:5\r\n\r\n0\r\n\r\n",
             "\r\n\nPOST / HTTP/1.1\nTransfer-Encoding: chunked\nContent-Length : 5\n\n",
         ] {
-            assert_eq!(check(head.as_bytes(), "POST"), Framing::Both, "{head:?}");
+            assert_eq!(
+                check(head.as_bytes(), "POST"),
+                Framing::ConflictingLength,
+                "{head:?}"
+            );
         }
         let clean =
             "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\nContent-Length: 5\r\n\r\n";

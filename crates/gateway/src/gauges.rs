@@ -10,7 +10,7 @@ use prometheus::{
 };
 use tokio::sync::Semaphore;
 
-use super::{body::BodyBudget, facts::FactTable};
+use super::{body::BodyBudget, facts::StatusFactTable};
 use endpoint::limits::Addresses;
 use ops::metrics::INGESTOR;
 
@@ -83,15 +83,15 @@ const MAX_ENDPOINT_SERIES: usize = 100;
 /// the most requests.
 #[derive(Debug)]
 pub(super) struct RefusalCounters {
-    facts: Arc<FactTable>,
+    status_facts: Arc<StatusFactTable>,
     /// Names and help texts for the Prometheus registry. The values are computed whenever they are collected.
     descriptions: [IntCounterVec; 2],
 }
 
 impl RefusalCounters {
-    pub(super) fn new(facts: Arc<FactTable>) -> prometheus::Result<Self> {
+    pub(super) fn new(facts: Arc<StatusFactTable>) -> prometheus::Result<Self> {
         Ok(Self {
-            facts,
+            status_facts: facts,
             descriptions: Self::counters()?,
         })
     }
@@ -124,8 +124,10 @@ impl Collector for RefusalCounters {
         let Ok([rejected, accepted]) = Self::counters() else {
             return Vec::new();
         };
-        for (title, refused_count, accepted_count) in self.facts.most_refused(MAX_ENDPOINT_SERIES) {
-            let (namespace, name) = title.split_once('/').unwrap_or_default();
+        for (namespaced_name, refused_count, accepted_count) in
+            self.status_facts.most_refused(MAX_ENDPOINT_SERIES)
+        {
+            let (namespace, name) = namespaced_name.split_once('/').unwrap_or_default();
             let labels = [namespace, name];
             rejected.with_label_values(&labels).inc_by(refused_count);
             accepted.with_label_values(&labels).inc_by(accepted_count);

@@ -26,7 +26,7 @@ use uuid::Uuid;
 
 use super::{
     access::WatchHealth,
-    answer::{Answer, Envelope, REQUEST_ID, Responder},
+    answer::{Answer, REQUEST_ID, Responder, ResponseMeta},
     body::{self, BodyBudget, Payload},
     framing::Framing,
     intake::Intake,
@@ -34,14 +34,14 @@ use super::{
     metrics::Metrics,
     options::Options,
     remainder::DrainOnDrop,
-    request::{Pending, random_uuid},
+    request::{PendingRequest, random_uuid},
     sender_score::{Outcome, SenderScore},
     sources::SourceLimiter,
 };
 use base::{tasks::Tasks, time::Clock};
 use endpoint::{
     address,
-    handshake::{self, Greeting},
+    handshake::{self, HandshakeReply},
     limits::Addresses,
     problem::{Kind, Problem},
     routes::{self, Route},
@@ -69,12 +69,12 @@ pub(super) struct Shared {
     pub(super) key_fetcher: Arc<KeyFetcher>,
     /// Client addresses whose recent connections brought no accepted event. Their next connections start on the
     /// thread for refused senders.
-    pub(super) fruitless_addresses: Addresses,
-    pub(super) bodies: Arc<BodyBudget>,
+    pub(super) eventless_addresses: Addresses,
+    pub(super) body_budget: Arc<BodyBudget>,
     /// Limits how many responses to senders over a rate limit are delayed at the same time: [`MAX_DELAYED`].
     pub(super) delay_permits: Semaphore,
     /// Cancelled when the gateway will stop soon. Clients are told to close their connections, but still served.
-    pub(super) leaving: CancellationToken,
+    pub(super) terminating: CancellationToken,
     /// Cancelled when the gateway accepts no more events.
     pub(super) draining: CancellationToken,
     pub(super) tasks: Tasks,
@@ -84,7 +84,7 @@ pub(super) struct Shared {
 
 /// Properties of a request that only its connection knows.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Origin<'a> {
+pub(super) struct ConnectionInfo<'a> {
     /// Address of the connection's other end, which may be a proxy of the client.
     pub(super) peer: IpAddr,
     /// Result of checking the raw header of a request with `Transfer-Encoding` for a `Content-Length`. `None`: the
@@ -99,7 +99,7 @@ pub(super) struct Origin<'a> {
 enum Reply {
     Accepted(Answer),
     /// Response to a provider's validation request.
-    Greeted(Greeting),
+    Handshake(HandshakeReply),
 }
 
 /// A refused request, with the route to its endpoint. The status of the endpoint's Ingestor reports the refusal,
@@ -110,7 +110,7 @@ struct Refusal {
 }
 
 impl Refusal {
-    fn at(route: &Arc<Route>, problem: Problem) -> Self {
+    fn at_route(route: &Arc<Route>, problem: Problem) -> Self {
         Self {
             problem,
             route: Some(Arc::clone(route)),
@@ -144,7 +144,7 @@ impl Shared {
     pub(super) fn count_unparsable(&self, kind: Kind, peer: IpAddr) {
         self.metrics.count_rejected(kind);
         if kind.charges_address() {
-            let addresses = &self.intake.limits.addresses;
+            let addresses = &self.intake.limits.failed_requests;
             addresses.charge(peer, self.intake.uptime());
         }
     }
@@ -153,47 +153,51 @@ impl Shared {
     pub(super) async fn serve(
         &self,
         request: Request<DrainOnDrop>,
-        origin: Origin<'_>,
+        connection: ConnectionInfo<'_>,
     ) -> Response<Full<Bytes>> {
         let (mut head, body) = request.into_parts();
         if is_probe(&head) && body.is_end_stream() {
             return self.answer_probe(&head);
         }
         keys::copy_authority_to_host(&mut head);
-        self.replace_proxy_certificate(&mut head, origin.peer);
+        self.replace_proxy_certificate(&mut head, connection.peer);
         let span = context::request_span(&head);
-        let mut pending = Pending {
+        let mut pending = PendingRequest {
             metrics: &self.metrics,
             span: span.clone(),
-            is_counted: false,
+            is_in_metrics: false,
         };
         let request_id = request_id(&head.headers);
-        let client = address::client(origin.peer, &head.headers, &self.options.trusted_proxies);
+        let client = address::client(
+            connection.peer,
+            &head.headers,
+            &self.options.trusted_proxies,
+        );
         let outcome = self
-            .process(&head, body, client, origin, &mut pending)
+            .process(&head, body, client, connection, &mut pending)
             .instrument(span.clone())
             .await;
-        self.update_score(&outcome, origin);
-        let is_leaving = self.leaving.is_cancelled();
+        self.update_score(&outcome, connection);
+        let is_terminating = self.terminating.is_cancelled();
         match outcome {
             Ok(reply) => {
-                let is_last = is_leaving || origin.has_unread_body.load(Ordering::Relaxed);
-                let envelope = Envelope::new(request_id, is_last, head.version);
+                let is_last = is_terminating || connection.has_unread_body.load(Ordering::Relaxed);
+                let meta = ResponseMeta::new(request_id, is_last, head.version);
                 let response = match reply {
-                    Reply::Accepted(answer) => self.responder.accepted(&answer, envelope),
-                    Reply::Greeted(greeting) => self.responder.greeting(greeting, envelope),
+                    Reply::Accepted(answer) => self.responder.accepted(&answer, meta),
+                    Reply::Handshake(handshake) => self.responder.handshake(handshake, meta),
                 };
-                context::answered(&span, response.status(), None);
+                context::record_response(&span, response.status(), None);
                 response
             }
             Err(refusal) => {
                 let refusal = refusal.for_sender(&head.headers);
                 let kind = refusal.problem.kind;
-                pending.is_counted = true;
+                pending.is_in_metrics = true;
                 self.metrics.count_rejected(kind);
                 if kind.charges_address() {
                     let tenant = routes::namespace_of(head.uri.path());
-                    let addresses = &self.intake.limits.addresses;
+                    let addresses = &self.intake.limits.failed_requests;
                     addresses.charge_at(tenant, client, self.intake.uptime());
                 }
                 if kind.status() == StatusCode::TOO_MANY_REQUESTS {
@@ -202,13 +206,13 @@ impl Shared {
                 self.log_refusal(&refusal, &head, client, &request_id);
                 // The rest of an unread body could be mistaken for the next request, so the response closes the
                 // connection.
-                let is_last = is_leaving
-                    || origin.has_unread_body.load(Ordering::Relaxed)
+                let is_last = is_terminating
+                    || connection.has_unread_body.load(Ordering::Relaxed)
                     || matches!(kind, Kind::Malformed | Kind::HeadersTooLarge);
-                let envelope = Envelope::new(request_id, is_last, head.version);
+                let meta = ResponseMeta::new(request_id, is_last, head.version);
                 let allow = refusal.route.as_ref().map(|route| &route.endpoint.allow);
-                let response = self.responder.problem(&refusal.problem, allow, envelope);
-                context::answered(&span, response.status(), Some(kind.label()));
+                let response = self.responder.problem(&refusal.problem, allow, meta);
+                context::record_response(&span, response.status(), Some(kind.label()));
                 response
             }
         }
@@ -216,15 +220,15 @@ impl Shared {
 
     /// Records the request's outcome in the score that moves a connection to the slow lane (the thread for refused
     /// senders). A connection's first accepted event clears its address's count of connections without events.
-    fn update_score(&self, outcome: &Result<Reply, Refusal>, origin: Origin<'_>) {
+    fn update_score(&self, outcome: &Result<Reply, Refusal>, connection: ConnectionInfo<'_>) {
         let is_rate_limit = |kind| matches!(kind, Kind::EndpointLimited | Kind::TenantLimited);
         let outcome = match outcome {
             Ok(Reply::Accepted(_)) => Outcome::Accepted,
             Err(refusal) if is_rate_limit(refusal.problem.kind) => Outcome::Limited,
-            Ok(Reply::Greeted(_)) | Err(_) => Outcome::Refused,
+            Ok(Reply::Handshake(_)) | Err(_) => Outcome::Refused,
         };
-        if origin.score.record(outcome) {
-            self.fruitless_addresses.forgive(origin.peer);
+        if connection.score.record(outcome) {
+            self.eventless_addresses.forgive(connection.peer);
         }
     }
 
@@ -238,19 +242,19 @@ impl Shared {
 
     /// Responds to a load balancer's health check on the port for senders.
     fn answer_probe(&self, head: &Parts) -> Response<Full<Bytes>> {
-        let is_leaving = self.leaving.is_cancelled();
-        let envelope = Envelope::new(request_id(&head.headers), is_leaving, head.version);
-        let problem = if is_leaving {
+        let is_terminating = self.terminating.is_cancelled();
+        let meta = ResponseMeta::new(request_id(&head.headers), is_terminating, head.version);
+        let problem = if is_terminating {
             Kind::Draining.because("the gateway is shutting down: send no more here")
-        } else if !self.intake.table.load().is_synced() {
+        } else if !self.intake.routes.load().is_synced() {
             Kind::NotInSync.because("the gateway is starting")
         } else if self.readiness.why(super::JOURNAL).is_some() {
             Kind::JournalUnavailable.because("events can't be stored now: send them elsewhere")
         } else {
-            return self.responder.healthy(envelope);
+            return self.responder.healthy(meta);
         };
         let allowed_methods = None;
-        self.responder.problem(&problem, allowed_methods, envelope)
+        self.responder.problem(&problem, allowed_methods, meta)
     }
 
     /// Checks a request, reads its body, and answers it as a provider's validation request or stores it as an
@@ -260,27 +264,28 @@ impl Shared {
         head: &Parts,
         body: DrainOnDrop,
         client: IpAddr,
-        origin: Origin<'_>,
-        pending: &mut Pending<'_>,
+        connection: ConnectionInfo<'_>,
+        pending: &mut PendingRequest<'_>,
     ) -> Result<Reply, Refusal> {
-        let lookup = self.intake.table.load().find(head.uri.path()).cloned();
+        let lookup = self.intake.routes.load().find(head.uri.path()).cloned();
         if let Ok(route) = &lookup
-            && let Some(greeting) =
-                self.answer_unsigned_handshake(head, route, client, origin, pending)
+            && let Some(handshake) =
+                self.answer_unsigned_handshake(head, route, client, connection, pending)
         {
-            checks::discard_body(body, head, origin.has_unread_body).await;
-            return greeting.map(Reply::Greeted);
+            checks::discard_body(body, head, connection.has_unread_body).await;
+            return handshake.map(Reply::Handshake);
         }
         let declared_length = body.size_hint().exact();
-        let route = match self.check_before_body(head, lookup, declared_length, client, origin) {
+        let route = match self.check_before_body(head, lookup, declared_length, client, connection)
+        {
             Ok(route) => route,
             Err(refusal) => {
-                checks::discard_body(body, head, origin.has_unread_body).await;
+                checks::discard_body(body, head, connection.has_unread_body).await;
                 return Err(refusal);
             }
         };
-        let refusal_at_route = |problem| Refusal::at(&route, problem);
-        let payload = self.read_body(head, body, client, origin, &route).await;
+        let refusal_at_route = |problem| Refusal::at_route(&route, problem);
+        let payload = self.read_body(head, body, client, connection, &route).await;
         let payload = payload.map_err(refusal_at_route)?;
         let reply = self.reply(head, &route, payload, client, pending);
         reply.await.map_err(refusal_at_route)
@@ -292,7 +297,7 @@ impl Shared {
         head: &Parts,
         body: DrainOnDrop,
         client: IpAddr,
-        origin: Origin<'_>,
+        connection: ConnectionInfo<'_>,
         route: &Route,
     ) -> Result<Payload, Problem> {
         let max = self.intake.max_body(route);
@@ -304,12 +309,12 @@ impl Shared {
             handshake::is_unsigned_validation(route.endpoint.handshake, &head.headers);
         let memory = (is_handshake || route.may_verify(&head.headers)).then(|| {
             let client = (!is_proxy).then_some(client);
-            self.bodies.reserve(client, namespace)
+            self.body_budget.reserve(client, namespace)
         });
         let is_http1 = head.version < http::Version::HTTP_2;
         let payload = body::read(body, is_http1, max, timeout, memory)
             .await
-            .inspect_err(|_problem| origin.has_unread_body.store(true, Ordering::Relaxed))?;
+            .inspect_err(|_problem| connection.has_unread_body.store(true, Ordering::Relaxed))?;
         let length = u64::try_from(payload.length).unwrap_or_default();
         self.metrics.body_bytes.inc_by(length);
         Ok(payload)
@@ -322,15 +327,15 @@ impl Shared {
         route: &Route,
         payload: Payload,
         client: IpAddr,
-        pending: &mut Pending<'_>,
+        pending: &mut PendingRequest<'_>,
     ) -> Result<Reply, Problem> {
         self.fetch_missing_keys(head, route, &payload.bytes).await?;
-        if let Some(greeting) = self.answer_body_handshake(head, route, &payload.bytes, pending) {
-            return Ok(Reply::Greeted(greeting));
+        if let Some(handshake) = self.answer_body_handshake(head, route, &payload.bytes, pending) {
+            return Ok(Reply::Handshake(handshake));
         }
         let subscription = self.handle_subscription_message(head, route, &payload.bytes, pending);
-        if let Some(greeting) = subscription.await? {
-            return Ok(Reply::Greeted(greeting));
+        if let Some(handshake) = subscription.await? {
+            return Ok(Reply::Handshake(handshake));
         }
         let accepting = self.intake.accept(head, route, payload, client, pending);
         accepting.await.map(Reply::Accepted)

@@ -20,7 +20,7 @@ use arc_swap::ArcSwap;
 use tokio::{runtime::Handle, sync::Semaphore};
 use tokio_util::sync::CancellationToken;
 
-use super::{facts::FactTable, metrics::Metrics};
+use super::{facts::StatusFactTable, metrics::Metrics};
 use ::region::Regions;
 use base::{tasks::Tasks, time::Clock};
 use endpoint::{
@@ -34,13 +34,13 @@ use ops::recent::Recent;
 /// Accepts events: from senders, and from gateways of other regions.
 #[derive(Debug)]
 pub(crate) struct Intake {
-    pub(crate) table: ArcSwap<Table>,
+    pub(crate) routes: ArcSwap<Table>,
     pub(crate) store: Arc<EventStore>,
     pub(crate) limits: IntakeLimits,
     pub(crate) regions: KnownRegions,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) started_at: Instant,
-    pub(crate) facts: Arc<FactTable>,
+    pub(crate) status_facts: Arc<StatusFactTable>,
     pub(crate) metrics: Metrics,
     /// Cancelled when the gateway accepts no more events.
     pub(crate) draining: CancellationToken,
@@ -56,14 +56,14 @@ pub(crate) struct IntakeLimits {
     /// Limits how many senders wait so at once.
     pub(crate) waiters: Arc<Semaphore>,
     /// Limits the failed requests of each client address.
-    pub(crate) addresses: Arc<Addresses>,
+    pub(crate) failed_requests: Arc<Addresses>,
 }
 
 /// Appends events to the journal, and finishes an append even if its sender hangs up.
 #[derive(Debug)]
 pub(crate) struct EventStore {
-    pub(crate) log: Arc<dyn Log>,
-    pub(crate) letters: Arc<dyn Letters>,
+    pub(crate) journal: Arc<dyn Log>,
+    pub(crate) dead_letters: Arc<dyn Letters>,
     /// Newest events, for the page on the admin port.
     pub(crate) recent: Arc<Recent>,
     pub(crate) metrics: Metrics,
@@ -96,7 +96,7 @@ impl Intake {
     /// the body is verified, because many more may have failed meanwhile.
     pub(crate) fn check_address_limit(&self, route: &Route, client: IpAddr) -> Result<(), Problem> {
         let tenant = &route.endpoint.namespace;
-        let addresses = &self.limits.addresses;
+        let addresses = &self.limits.failed_requests;
         let checked = addresses.check_at(tenant, client, self.uptime());
         checked.map_err(|wait| {
             let why = "too many requests of this address failed";
@@ -110,5 +110,5 @@ impl Intake {
 /// Creates the response of an endpoint that accepts no events at present.
 pub(crate) fn closed_problem(kind: Kind) -> Problem {
     let problem = kind.because("the endpoint is not ready; try again");
-    problem.inside("the endpoint is closed; the Ingestor's condition Ready says why")
+    problem.with_operator_note("the endpoint is closed; the Ingestor's condition Ready says why")
 }

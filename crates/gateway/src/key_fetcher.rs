@@ -65,7 +65,7 @@ const MAX_URLS_PER_HOST: usize = 8;
 
 /// Fetches keys to verify requests with, each URL at a limited rate, and remembers the last responses of the URLs.
 pub(super) struct KeyFetcher {
-    guard: Guard,
+    guarded_client: Guard,
     clock: Arc<dyn Clock>,
     urls: Mutex<HashMap<Arc<str>, Arc<UrlState>>>,
     /// URLs that are fetched regularly, by the namespace of their Ingestors.
@@ -111,7 +111,7 @@ impl fmt::Debug for KeyFetcher {
 impl KeyFetcher {
     pub(super) fn new(guard: Guard, clock: Arc<dyn Clock>) -> Self {
         Self {
-            guard,
+            guarded_client: guard,
             clock,
             urls: Mutex::default(),
             namespace_slots: Slots::new(),
@@ -146,7 +146,7 @@ impl KeyFetcher {
 
     /// Requests a URL only for its effect on the server, such as to confirm a subscription.
     pub(super) async fn visit(&self, url: &str, bounds: Bounds) -> Result<(), fetch::Error> {
-        self.guard.get(url, bounds).await.map(drop)
+        self.guarded_client.get(url, bounds).await.map(drop)
     }
 
     /// Returns the entry with the last response of a URL with keys, or `None` if there are too many URLs.
@@ -206,7 +206,7 @@ impl KeyFetcher {
             body: old_body.clone(),
             error: Some("it did not answer in time".to_owned()),
         });
-        let (body, failure) = match self.guard.get(url, BOUNDS).await {
+        let (body, failure) = match self.guarded_client.get(url, BOUNDS).await {
             Ok(body) => (Some(body), None),
             Err(error) => (old_body.clone(), Some(error.with_causes())),
         };
@@ -224,7 +224,7 @@ impl KeyFetcher {
 
     /// Waits until the gateway has room for one more URL with an Ingestor's keys, and returns the URL's entry.
     /// Meanwhile, the Ingestor's condition says that there are too many URLs. `None`: the gateway is stopping.
-    async fn wait_for_room(
+    async fn wait_for_url_slot(
         &self,
         name: &Name,
         sender: &mpsc::Sender<Input>,
@@ -260,7 +260,7 @@ impl KeyFetcher {
         let name = (key.namespace, url.clone());
         let sender = &sender;
         let report = |keys: &_| sender.send(Input::Url(name.clone(), to_secret_read(keys)));
-        let Some((_permit, state)) = self.wait_for_room(&name, sender).await else {
+        let Some((_permit, state)) = self.wait_for_url_slot(&name, sender).await else {
             return;
         };
         let mut schedule = RefreshSchedule::default();
@@ -276,11 +276,11 @@ impl KeyFetcher {
                 result = fetching.as_mut() => result,
                 // An unresponsive host must not keep the gateway unready, so a failure is reported for the time being.
                 () = tokio::time::sleep(MAX_STARTUP_WAIT), if reported.is_none() => {
-                    let silent = Err("it has not answered yet".to_owned());
-                    if report(&silent).await.is_err() {
+                    let no_answer = Err("it has not answered yet".to_owned());
+                    if report(&no_answer).await.is_err() {
                         return;
                     }
-                    reported = Some(silent);
+                    reported = Some(no_answer);
                     fetching.await
                 }
             };

@@ -61,12 +61,12 @@ use self::{
     answer::Responder,
     body::BodyBudget,
     control::ControlLoop,
-    facts::FactTable,
+    facts::StatusFactTable,
     gauges::{LoadGauges, RefusalCounters},
     handler::Shared,
     intake::{EventStore, Intake, IntakeLimits, KnownRegions, region::RegionTaker},
     key_fetcher::KeyFetcher,
-    listener::{Dispatcher, FRUITLESS_BURST, FRUITLESS_PER_SECOND, Listener},
+    listener::{Dispatcher, EVENTLESS_BURST, EVENTLESS_PER_SECOND, Listener},
     metrics::Metrics,
     slow_lane::SlowLane,
     sources::SourceLimiter,
@@ -150,7 +150,7 @@ pub struct Handle {
     address: SocketAddr,
     url: String,
     shared: Arc<Shared>,
-    gate: Gate,
+    ready_gate: Gate,
     listener_ended: channel::Receiver<bool>,
     abort: CancellationToken,
     outbound: Outbound,
@@ -231,7 +231,7 @@ impl Prepared {
             Arc::clone(&waiters),
         )?;
         registry.register(Box::new(load_gauges))?;
-        let facts = FactTable::new(Arc::<Parts<_>>::clone(journal), Arc::clone(clock));
+        let facts = StatusFactTable::new(Arc::<Parts<_>>::clone(journal), Arc::clone(clock));
         let facts = Arc::new(facts);
         let refusal_counters = RefusalCounters::new(Arc::clone(&facts))?;
         registry.register(Box::new(refusal_counters))?;
@@ -242,35 +242,35 @@ impl Prepared {
         let guard = fetch::Guard::new(self.options.fetch.clone());
         let recent = ops::recent::Recent::new(self.options.recent_bytes, clock.now());
         let store = EventStore {
-            log: Arc::<Parts<_>>::clone(journal),
-            letters: Arc::<Parts<_>>::clone(journal),
+            journal: Arc::<Parts<_>>::clone(journal),
+            dead_letters: Arc::<Parts<_>>::clone(journal),
             recent: Arc::new(recent),
             metrics: metrics.clone(),
             tasks: tasks.clone(),
             runtime: Runtime::current(),
         };
         let intake = Intake {
-            table: ArcSwap::from_pointee(Table::default()),
+            routes: ArcSwap::from_pointee(Table::default()),
             store: Arc::new(store),
             limits: IntakeLimits {
                 body_bytes: limits.body_bytes,
                 max_wait: limits.wait,
                 waiters,
-                addresses,
+                failed_requests: addresses,
             },
             regions: self.regions,
             clock: Arc::clone(clock),
             started_at: clock.instant(),
-            facts,
+            status_facts: facts,
             metrics: metrics.clone(),
             draining: draining.clone(),
         };
         Ok(Arc::new(Shared {
             intake: Arc::new(intake),
-            fruitless_addresses: Addresses::new(Quota::new(FRUITLESS_PER_SECOND, FRUITLESS_BURST)),
-            bodies,
+            eventless_addresses: Addresses::new(Quota::new(EVENTLESS_PER_SECOND, EVENTLESS_BURST)),
+            body_budget: bodies,
             delay_permits: Semaphore::new(handler::MAX_DELAYED),
-            leaving: CancellationToken::new(),
+            terminating: CancellationToken::new(),
             draining,
             responder: Responder::new(self.certificates.is_some()),
             key_fetcher: Arc::new(KeyFetcher::new(guard, Arc::clone(clock))),
@@ -334,7 +334,7 @@ impl Gateway {
             address,
             url,
             shared: Arc::clone(&shared),
-            gate,
+            ready_gate: gate,
             listener_ended: ended.subscribe(),
             abort: CancellationToken::new(),
             outbound,
@@ -389,7 +389,7 @@ impl Handle {
     /// Returns what the gateway knows about each Ingestor. Cores write it into the Ingestor's status.
     #[must_use]
     pub fn facts(&self) -> Arc<dyn FactSource> {
-        Arc::<FactTable>::clone(&self.shared.intake.facts)
+        Arc::<StatusFactTable>::clone(&self.shared.intake.status_facts)
     }
 
     /// Returns the rate limits for events of sources inside the cluster.
@@ -415,23 +415,23 @@ impl Handle {
     pub fn taker(&self) -> Arc<dyn Taker> {
         Arc::new(RegionTaker {
             intake: Arc::clone(&self.shared.intake),
-            leaving: self.shared.leaving.clone(),
+            terminating: self.shared.terminating.clone(),
         })
     }
 
     /// Makes the gateway unready, tells clients to close their connections, and waits for `delay`. Events are still
     /// accepted, so that load balancers have time to stop sending.
-    pub async fn leave(&self, notice: Duration) {
-        self.gate.shut("draining");
-        self.shared.leaving.cancel();
-        tokio::time::sleep(notice).await;
+    pub async fn leave(&self, delay: Duration) {
+        self.ready_gate.shut("draining");
+        self.shared.terminating.cancel();
+        tokio::time::sleep(delay).await;
     }
 
     /// Stops accepting events: accepts no connections, answers new requests with 503, finishes requests in
     /// progress, and cuts off the rest after `deadline`. The gateway becomes unready at once.
     pub async fn drain(&self, deadline: Duration) {
-        self.gate.shut("draining");
-        self.shared.leaving.cancel();
+        self.ready_gate.shut("draining");
+        self.shared.terminating.cancel();
         self.shared.draining.cancel();
         let mut ended = self.listener_ended.clone();
         let waiting = tokio::time::timeout(deadline, ended.wait_for(|ended| *ended));

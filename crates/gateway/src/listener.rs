@@ -35,8 +35,8 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 /// How many connections without an accepted event an address may open: the average per second, and the number at
 /// once. Beyond that, its next connections start on a separate thread, to take no CPU time from other senders.
 /// Opening a connection costs more than a request, and failing clients open many.
-pub(super) const FRUITLESS_PER_SECOND: u32 = 5;
-pub(super) const FRUITLESS_BURST: u32 = 50;
+pub(super) const EVENTLESS_PER_SECOND: u32 = 5;
+pub(super) const EVENTLESS_BURST: u32 = 50;
 
 /// Accepts the connections of senders, and owns them until they end.
 pub(super) struct Listener {
@@ -79,8 +79,8 @@ impl Listener {
                 () = shared.draining.cancelled() => break,
                 Some(ended) = connections.join_next() => dispatcher.on_task_end(ended, &mut connections),
                 _ = sweep.tick() => {
-                    shared.intake.limits.addresses.sweep(shared.intake.uptime());
-                    shared.fruitless_addresses.sweep(shared.intake.uptime());
+                    shared.intake.limits.failed_requests.sweep(shared.intake.uptime());
+                    shared.eventless_addresses.sweep(shared.intake.uptime());
                     shared.log_suppressed_refusals();
                 }
                 accepted = self.socket.accept(), if connections.len() < limits.connections => {
@@ -100,7 +100,7 @@ impl Listener {
             }
         }
         // Requests in progress are finished even if the process stops without a drain.
-        shared.leaving.cancel();
+        shared.terminating.cancel();
         shared.draining.cancel();
         drop(self.socket);
         let metrics = &shared.metrics;
@@ -129,10 +129,10 @@ impl Dispatcher {
         let shared = Arc::clone(&self.shared);
         let is_proxy = address::within(&shared.options.trusted_proxies, peer);
         let now = shared.intake.uptime();
-        let is_slow = shared.fruitless_addresses.check(peer, now).is_err();
+        let is_slow = shared.eventless_addresses.check(peer, now).is_err();
         let is_scored = !is_proxy;
         let score = Arc::new(SenderScore::new(is_scored, is_slow));
-        let wants_certificate = shared.intake.table.load().asks_clients();
+        let wants_certificate = shared.intake.routes.load().wants_client_certs();
         let tls = self.certificates.as_ref();
         let tls =
             tls.map(|certificates| TlsAcceptor::from(certificates.current(wants_certificate)));
@@ -145,16 +145,16 @@ impl Dispatcher {
                 score: &task_score,
             };
             connection::serve(Arc::clone(&shared), socket, client, tls).await;
-            if task_score.was_fruitless() {
+            if task_score.was_eventless() {
                 let now = shared.intake.uptime();
-                shared.fruitless_addresses.charge(peer, now);
+                shared.eventless_addresses.charge(peer, now);
             }
         })
     }
 
     /// Starts a task for a connection, on a separate thread if the connection's requests keep being refused.
     fn spawn(&self, connection: MovableConnection, connections: &mut Connections) {
-        if connection.is_slow() {
+        if connection.is_in_slow_lane() {
             let guard = self.slow_lane.enter();
             connections.spawn_on(connection.run(Some(guard)), self.slow_lane.runtime());
         } else {

@@ -34,8 +34,8 @@ impl MovableConnection {
         }
     }
 
-    pub(super) fn is_slow(&self) -> bool {
-        self.score.is_slow()
+    pub(super) fn is_in_slow_lane(&self) -> bool {
+        self.score.is_in_slow_lane()
     }
 
     /// Serves the connection until it ends, and returns `None`. Returns the connection earlier if it must move to or
@@ -46,7 +46,7 @@ impl MovableConnection {
             if let Some(guard) = &slow_lane {
                 guard.pause_if_due();
             }
-            if ended || self.score.is_slow() != slow_lane.is_some() {
+            if ended || self.score.is_in_slow_lane() != slow_lane.is_some() {
                 Poll::Ready(ended)
             } else {
                 Poll::Pending

@@ -218,7 +218,7 @@ impl Options {
             trusted_proxies: Vec::new(),
             client_cert_header: None,
             fetch: fetch::Options {
-                resolver: Arc::new(fetch::Nowhere),
+                resolver: Arc::new(fetch::NullResolver),
                 ..fetch::Options::default()
             },
             receivers: Vec::new(),

@@ -28,11 +28,11 @@ pub(super) struct RefusedRequest<'a> {
 /// Refused requests of one endpoint, by reason. Reasons are fixed words of this program, so there are few.
 #[derive(Debug, Default)]
 pub(super) struct RefusalLog {
-    entries: BTreeMap<&'static str, Entry>,
+    entries: BTreeMap<&'static str, ReasonEntry>,
 }
 
 #[derive(Debug)]
-struct Entry {
+struct ReasonEntry {
     /// Number of requests that were refused for one reason, and details of the last one. The field `client` is
     /// empty in memory, and is filled in only when the requests are reported.
     requests: RefusedRequests,
@@ -45,7 +45,7 @@ struct Entry {
 
 /// Refused requests that got no log line of their own, because there was one about the same reason lately.
 #[derive(Debug)]
-pub(super) struct Unlogged {
+pub(super) struct SuppressedRefusals {
     /// The reason, and details of the last request.
     pub(super) last: RefusedRequests,
     pub(super) count: u64,
@@ -78,9 +78,9 @@ impl RefusalLog {
         Some(std::mem::take(&mut entry.unlogged))
     }
 
-    fn entry(&mut self, refused: &RefusedRequest<'_>) -> &mut Entry {
+    fn entry(&mut self, refused: &RefusedRequest<'_>) -> &mut ReasonEntry {
         let reason = refused.reason;
-        self.entries.entry(reason).or_insert_with(|| Entry {
+        self.entries.entry(reason).or_insert_with(|| ReasonEntry {
             client: refused.client,
             requests: RefusedRequests {
                 reason: reason.into(),
@@ -101,13 +101,13 @@ impl RefusalLog {
         &mut self,
         now: Duration,
         may_log: impl Fn() -> bool,
-    ) -> Vec<Unlogged> {
+    ) -> Vec<SuppressedRefusals> {
         let mut to_log = Vec::new();
         for entry in self.entries.values_mut() {
             if entry.unlogged > 0 && !entry.was_logged_lately(now) && may_log() {
                 entry.last_logged = Some(now);
-                let (last, count) = (entry.requests(), std::mem::take(&mut entry.unlogged));
-                to_log.push(Unlogged { last, count });
+                let (last, count) = (entry.to_report(), std::mem::take(&mut entry.unlogged));
+                to_log.push(SuppressedRefusals { last, count });
             }
         }
         to_log
@@ -120,12 +120,12 @@ impl RefusalLog {
 
     pub(super) fn requests(&self) -> Vec<RefusedRequests> {
         let entries = self.entries.values();
-        entries.map(Entry::requests).collect()
+        entries.map(ReasonEntry::to_report).collect()
     }
 }
 
-impl Entry {
-    fn requests(&self) -> RefusedRequests {
+impl ReasonEntry {
+    fn to_report(&self) -> RefusedRequests {
         RefusedRequests {
             client: self.client.to_string(),
             ..self.requests.clone()
@@ -134,7 +134,7 @@ impl Entry {
 
     fn was_logged_lately(&self, now: Duration) -> bool {
         self.last_logged
-            .is_some_and(|at| now.saturating_sub(at) < LOG_INTERVAL)
+            .is_some_and(|logged_at| now.saturating_sub(logged_at) < LOG_INTERVAL)
     }
 }
 

@@ -14,15 +14,15 @@ use verify::Request;
 
 /// A request in progress. If this value is dropped before the request was counted, the sender went away, and the
 /// request counts as aborted.
-pub(crate) struct Pending<'a> {
+pub(crate) struct PendingRequest<'a> {
     pub(crate) metrics: &'a Metrics,
     pub(crate) span: Span,
-    pub(crate) is_counted: bool,
+    pub(crate) is_in_metrics: bool,
 }
 
-impl Drop for Pending<'_> {
+impl Drop for PendingRequest<'_> {
     fn drop(&mut self) {
-        if !self.is_counted {
+        if !self.is_in_metrics {
             self.metrics.count_rejected(Kind::Aborted);
         }
     }

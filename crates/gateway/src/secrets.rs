@@ -7,7 +7,7 @@ use verify::SecretBytes;
 
 /// Kind of object that holds keys to verify requests with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Holder {
+pub enum KeySource {
     #[default]
     Secret,
     ConfigMap,
@@ -15,7 +15,7 @@ pub enum Holder {
     Url,
 }
 
-impl Holder {
+impl KeySource {
     pub const ALL: [Self; 3] = [Self::Secret, Self::ConfigMap, Self::Url];
 }
 
@@ -35,7 +35,7 @@ pub enum SecretRead {
 /// Identifies a watch of one Secret, `ConfigMap` or URL, or of all Secrets or `ConfigMap`s in a namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WatchKey {
-    pub kind: Holder,
+    pub kind: KeySource,
     pub namespace: String,
     /// Name of the watched object. `None`: the watch covers all Secrets or `ConfigMap`s of the namespace, and only
     /// the referenced ones are kept.
@@ -50,7 +50,7 @@ const MAX_NAMED_WATCHES: usize = 8;
 /// Secrets, `ConfigMap`s or URLs that Ingestors reference, and the tasks that watch them or fetch them regularly.
 #[derive(Debug, Default)]
 pub struct References {
-    kind: Holder,
+    kind: KeySource,
     /// Names of the Ingestors that reference each Secret, by namespace and Secret.
     users: BTreeMap<String, BTreeMap<String, BTreeSet<String>>>,
     /// Namespaces in which the gateway may watch Secrets only by name.
@@ -63,7 +63,7 @@ pub struct References {
 
 impl References {
     #[must_use]
-    pub fn new(kind: Holder) -> Self {
+    pub fn new(kind: KeySource) -> Self {
         Self {
             kind,
             ..Self::default()
@@ -112,28 +112,28 @@ impl References {
         if by_name != self.is_watched_by_name(namespace, old_count) {
             self.replace_watches(namespace, by_name);
         } else if by_name {
-            self.set_needed(self.key(namespace, Some(secret)), count > old_count);
+            self.set_needed(self.watch_key(namespace, Some(secret)), count > old_count);
         }
     }
 
     /// Replaces the watch of all Secrets in a namespace by a watch for each referenced Secret, or the other way
     /// round.
     fn replace_watches(&mut self, namespace: &str, by_name: bool) {
-        let following = self.watches.range(self.key(namespace, None)..);
-        let old_watches = following.take_while(|key| key.namespace == namespace);
+        let watches_from = self.watches.range(self.watch_key(namespace, None)..);
+        let old_watches = watches_from.take_while(|key| key.namespace == namespace);
         for key in old_watches.cloned().collect::<Vec<_>>() {
             self.set_needed(key, false);
         }
         if by_name {
             for name in self.of_namespace(namespace).cloned().collect::<Vec<_>>() {
-                self.set_needed(self.key(namespace, Some(&name)), true);
+                self.set_needed(self.watch_key(namespace, Some(&name)), true);
             }
         } else {
-            self.set_needed(self.key(namespace, None), true);
+            self.set_needed(self.watch_key(namespace, None), true);
         }
     }
 
-    fn key(&self, namespace: &str, name: Option<&str>) -> WatchKey {
+    fn watch_key(&self, namespace: &str, name: Option<&str>) -> WatchKey {
         WatchKey {
             kind: self.kind,
             namespace: namespace.to_owned(),
@@ -178,14 +178,15 @@ impl References {
     pub fn watch_of(&self, namespace: &str, secret: &str) -> WatchKey {
         let count = self.users.get(namespace).map_or(0, BTreeMap::len);
         let by_name = self.is_watched_by_name(namespace, count);
-        self.key(namespace, by_name.then_some(secret))
+        self.watch_key(namespace, by_name.then_some(secret))
     }
 
     /// Returns whether each Secret of a namespace has a watch of its own if `count` Secrets are referenced.
     fn is_watched_by_name(&self, namespace: &str, count: usize) -> bool {
         // URLs can't be watched as a group, so each has its own task.
-        let named = self.kind == Holder::Url || self.by_name_only.contains(namespace);
-        count <= MAX_NAMED_WATCHES || named
+        let is_always_by_name =
+            self.kind == KeySource::Url || self.by_name_only.contains(namespace);
+        count <= MAX_NAMED_WATCHES || is_always_by_name
     }
 
     /// Returns the watches of Secrets that are needed at present.
@@ -195,10 +196,22 @@ impl References {
     }
 
     /// Returns the watches whose need may have changed since the last call, each with whether it is needed now.
-    pub fn turned(&mut self) -> BTreeMap<WatchKey, bool> {
+    pub fn take_watch_changes(&mut self) -> BTreeMap<WatchKey, bool> {
         let changed = std::mem::take(&mut self.changed_watches).into_iter();
         let with_need = |key: WatchKey| (key.clone(), self.watches.contains(&key));
         changed.map(with_need).collect()
+    }
+}
+
+/// Name of [`KeySource`] in earlier releases.
+#[doc(hidden)]
+pub use KeySource as Holder;
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl References {
+    pub fn turned(&mut self) -> BTreeMap<WatchKey, bool> {
+        self.take_watch_changes()
     }
 }
 
@@ -212,7 +225,8 @@ mod tests {
     fn all_watches(references: &References) -> BTreeSet<WatchKey> {
         let mut watches = BTreeSet::new();
         for (namespace, secrets) in &references.users {
-            let key = |name: Option<&String>| references.key(namespace, name.map(String::as_str));
+            let key =
+                |name: Option<&String>| references.watch_key(namespace, name.map(String::as_str));
             if references.is_watched_by_name(namespace, secrets.len()) {
                 watches.extend(secrets.keys().map(|name| key(Some(name))));
             } else {
@@ -243,7 +257,7 @@ mod tests {
             let all = all_watches(&references);
             assert_eq!(*references.watches(), all);
             if step % 5 == 0 {
-                for (key, needed) in references.turned() {
+                for (key, needed) in references.take_watch_changes() {
                     if needed {
                         running.insert(key);
                     } else {
@@ -263,7 +277,7 @@ mod tests {
         }
         assert_eq!(references.watches().len(), MAX_NAMED_WATCHES);
         references.add("team", "one-more", "ingestor");
-        let whole = references.key("team", None);
+        let whole = references.watch_key("team", None);
         assert_eq!(*references.watches(), BTreeSet::from([whole]));
         references.only_by_name("team");
         assert_eq!(references.watches().len(), MAX_NAMED_WATCHES + 1);
@@ -271,7 +285,7 @@ mod tests {
 
     #[test]
     fn each_url_has_its_own_watch() {
-        let mut references = References::new(Holder::Url);
+        let mut references = References::new(KeySource::Url);
         for n in 0..3 * MAX_NAMED_WATCHES {
             references.add("team", &format!("https://{n}.example.test"), "ingestor");
         }

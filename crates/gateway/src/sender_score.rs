@@ -17,8 +17,8 @@ const ACCEPTED_TO_RECOVER: u32 = 32;
 /// Record of whether the requests of one connection were accepted or refused.
 #[derive(Debug)]
 pub(super) struct SenderScore {
-    /// Score of the connection, which rises with refusals and falls with accepted events: see [`Outcome::next_debt`].
-    debt: AtomicU32,
+    /// Score of the connection, which rises with refusals and falls with accepted events: see [`Outcome::next_penalty`].
+    penalty: AtomicU32,
     is_scored: bool,
     has_accepted: AtomicBool,
     /// True if another Tokio runtime is taking the connection over, and its socket is not registered there yet.
@@ -39,12 +39,12 @@ pub(super) enum Outcome {
 impl Outcome {
     /// Returns a connection's penalty after a request with this outcome. From [`SLOW_LANE_THRESHOLD`] on, the
     /// connection is served by the thread for refused senders (the slow lane).
-    const fn next_debt(self, debt: u32) -> u32 {
+    const fn next_penalty(self, penalty: u32) -> u32 {
         match self {
-            Self::Accepted if debt <= SLOW_LANE_THRESHOLD => 0,
-            Self::Accepted => debt - 1,
-            Self::Refused if debt < SLOW_LANE_THRESHOLD => debt + 1,
-            Self::Refused => debt,
+            Self::Accepted if penalty <= SLOW_LANE_THRESHOLD => 0,
+            Self::Accepted => penalty - 1,
+            Self::Refused if penalty < SLOW_LANE_THRESHOLD => penalty + 1,
+            Self::Refused => penalty,
             Self::Limited => SLOW_LANE_THRESHOLD + ACCEPTED_TO_RECOVER - 1,
         }
     }
@@ -55,7 +55,7 @@ impl SenderScore {
     /// `starts_slow`: it starts there, because too many connections of its address have brought no event.
     pub(super) const fn new(is_scored: bool, starts_slow: bool) -> Self {
         Self {
-            debt: AtomicU32::new(if starts_slow { SLOW_LANE_THRESHOLD } else { 0 }),
+            penalty: AtomicU32::new(if starts_slow { SLOW_LANE_THRESHOLD } else { 0 }),
             is_scored,
             has_accepted: AtomicBool::new(false),
             has_moved: AtomicBool::new(is_scored && starts_slow),
@@ -67,19 +67,20 @@ impl SenderScore {
         if !self.is_scored {
             return false;
         }
-        let next = |debt| outcome.next_debt(debt);
-        self.debt.update(Ordering::Relaxed, Ordering::Relaxed, next);
+        let next = |penalty| outcome.next_penalty(penalty);
+        self.penalty
+            .update(Ordering::Relaxed, Ordering::Relaxed, next);
         outcome == Outcome::Accepted && !self.has_accepted.swap(true, Ordering::Relaxed)
     }
 
     /// Returns whether the connection belongs to the thread for refused senders.
-    pub(super) fn is_slow(&self) -> bool {
-        self.is_scored && self.debt.load(Ordering::Relaxed) >= SLOW_LANE_THRESHOLD
+    pub(super) fn is_in_slow_lane(&self) -> bool {
+        self.is_scored && self.penalty.load(Ordering::Relaxed) >= SLOW_LANE_THRESHOLD
     }
 
     /// Returns whether the connection has brought no accepted event. A connection without any request counts, too,
     /// because its handshake cost more than a request.
-    pub(super) fn was_fruitless(&self) -> bool {
+    pub(super) fn was_eventless(&self) -> bool {
         self.is_scored && !self.has_accepted.load(Ordering::Relaxed)
     }
 
@@ -108,18 +109,18 @@ mod tests {
 
     #[test]
     fn refused_sender_is_slow_until_accepted() {
-        assert!(!after([Outcome::Refused; SLOW_LANE_THRESHOLD as usize - 1]).is_slow());
+        assert!(!after([Outcome::Refused; SLOW_LANE_THRESHOLD as usize - 1]).is_in_slow_lane());
         let score = after([Outcome::Refused; 1_000]);
-        assert!(score.is_slow() && score.was_fruitless());
+        assert!(score.is_in_slow_lane() && score.was_eventless());
         assert!(score.record(Outcome::Accepted), "the first");
-        assert!(!score.is_slow() && !score.was_fruitless());
+        assert!(!score.is_in_slow_lane() && !score.was_eventless());
         assert!(!score.record(Outcome::Accepted));
     }
 
     #[test]
     fn occasional_refusals_change_nothing() {
         let mixed = [Outcome::Refused, Outcome::Refused, Outcome::Accepted];
-        assert!(!after(mixed.into_iter().cycle().take(1_000)).is_slow());
+        assert!(!after(mixed.into_iter().cycle().take(1_000)).is_in_slow_lane());
     }
 
     #[test]
@@ -127,10 +128,10 @@ mod tests {
         let score = after([Outcome::Accepted, Outcome::Limited]);
         for _ in 1..ACCEPTED_TO_RECOVER {
             score.record(Outcome::Accepted);
-            assert!(score.is_slow());
+            assert!(score.is_in_slow_lane());
         }
         score.record(Outcome::Accepted);
-        assert!(!score.is_slow());
+        assert!(!score.is_in_slow_lane());
     }
 
     #[test]
@@ -142,6 +143,6 @@ mod tests {
         {
             proxy.record(outcome);
         }
-        assert!(!proxy.is_slow() && !proxy.was_fruitless());
+        assert!(!proxy.is_in_slow_lane() && !proxy.was_eventless());
     }
 }

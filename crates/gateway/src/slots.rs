@@ -36,9 +36,9 @@ impl<K: Clone + Eq + Hash> Slots<K> {
 
 impl<K: Eq + Hash> Slot<K> {
     /// Returns whether this slot's key holds so many that it will soon be refused more.
-    pub(super) fn is_crowded(&self) -> bool {
+    pub(super) fn is_near_limit(&self) -> bool {
         let held = self.slots.0.lock().get(&self.key).copied();
-        is_crowded(held.unwrap_or_default(), self.limit)
+        is_near_limit(held.unwrap_or_default(), self.limit)
     }
 }
 
@@ -55,7 +55,7 @@ impl<K: Eq + Hash> Drop for Slot<K> {
 }
 
 /// Returns whether three quarters of `limit` are in use.
-pub(super) const fn is_crowded(used: usize, limit: usize) -> bool {
+pub(super) const fn is_near_limit(used: usize, limit: usize) -> bool {
     used >= limit.saturating_sub(limit / 4)
 }
 

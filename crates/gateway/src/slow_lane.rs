@@ -29,54 +29,54 @@ const MIN_PAUSE: Duration = Duration::from_millis(5);
 const MAX_PAUSE: Duration = Duration::from_millis(100);
 
 /// Working time after which the thread pauses. If a piece of work takes longer, the pause is longer, too.
-const MAX_TURN: Duration = Duration::from_millis(15);
+const MAX_WORK_TIME: Duration = Duration::from_millis(15);
 
 /// Returns how long the slow lane's thread pauses after it has worked for the time `turn`. So it takes three
 /// quarters of a CPU at most.
-fn pause_after(turn: Duration) -> Duration {
-    (turn / 3).clamp(MIN_PAUSE, MAX_PAUSE)
+fn pause_after(work_time: Duration) -> Duration {
+    (work_time / 3).clamp(MIN_PAUSE, MAX_PAUSE)
 }
 
 /// The thread for refused senders. It ends when this value is dropped.
 #[derive(Debug)]
 pub(super) struct SlowLane {
     runtime: Handle,
-    turn: Arc<TurnTimer>,
+    work_timer: Arc<WorkTimer>,
     connections: IntGauge,
     _stop: DropGuard,
 }
 
 /// Measures how long the thread has worked since its last pause.
 #[derive(Debug)]
-struct TurnTimer {
+struct WorkTimer {
     clock: Arc<dyn Clock>,
     created_at: Instant,
     /// End of the thread's last pause, in nanoseconds since `created_at`.
-    turn_start_nanos: AtomicU64,
+    work_start_nanos: AtomicU64,
 }
 
 /// Counts a connection as served by the thread for refused senders, until this value is dropped.
 #[derive(Debug)]
 pub(super) struct SlowLaneGuard {
-    turn: Arc<TurnTimer>,
+    work_timer: Arc<WorkTimer>,
     connections: IntGauge,
 }
 
-impl TurnTimer {
+impl WorkTimer {
     fn nanos_since_start(&self) -> u64 {
         let now = self.clock.instant();
         let elapsed = now.saturating_duration_since(self.created_at);
         u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX)
     }
 
-    fn begin(&self) {
-        self.turn_start_nanos
+    fn restart(&self) {
+        self.work_start_nanos
             .store(self.nanos_since_start(), Ordering::Relaxed);
     }
 
     fn elapsed(&self) -> Duration {
-        let turn_start = self.turn_start_nanos.load(Ordering::Relaxed);
-        Duration::from_nanos(self.nanos_since_start().saturating_sub(turn_start))
+        let work_start = self.work_start_nanos.load(Ordering::Relaxed);
+        Duration::from_nanos(self.nanos_since_start().saturating_sub(work_start))
     }
 }
 
@@ -84,17 +84,17 @@ impl SlowLane {
     /// Starts the low-priority thread for refused senders. The thread sleeps whenever it runs out of work, which limits
     /// its CPU time. `connections` counts the connections on it.
     pub(super) fn start(clock: Arc<dyn Clock>, connections: IntGauge) -> io::Result<Self> {
-        let turn = Arc::new(TurnTimer {
+        let work_timer = Arc::new(WorkTimer {
             created_at: clock.instant(),
             clock,
-            turn_start_nanos: AtomicU64::new(0),
+            work_start_nanos: AtomicU64::new(0),
         });
-        let (on_unpark, on_park) = (Arc::clone(&turn), Arc::clone(&turn));
+        let (on_unpark, on_park) = (Arc::clone(&work_timer), Arc::clone(&work_timer));
         let runtime = Builder::new_current_thread()
             .enable_all()
             // The runtime polls sockets only when it has run out of work, and not between tasks.
             .event_interval(u32::MAX)
-            .on_thread_unpark(move || on_unpark.begin())
+            .on_thread_unpark(move || on_unpark.restart())
             .on_thread_park(move || std::thread::sleep(pause_after(on_park.elapsed())))
             .build()?;
         let (handle, stop) = (runtime.handle().clone(), CancellationToken::new());
@@ -102,14 +102,14 @@ impl SlowLane {
         std::thread::Builder::new()
             .name("gateway-apart".to_owned())
             .spawn(move || {
-                if let Err(error) = process::step_back() {
+                if let Err(error) = process::lower_thread_priority() {
                     warn!(%error, "refused senders have as much CPU as others");
                 }
                 runtime.block_on(stopped.cancelled());
             })?;
         Ok(Self {
             runtime: handle,
-            turn,
+            work_timer,
             connections,
             _stop: stop.drop_guard(),
         })
@@ -123,7 +123,7 @@ impl SlowLane {
     pub(super) fn enter(&self) -> SlowLaneGuard {
         self.connections.inc();
         SlowLaneGuard {
-            turn: Arc::clone(&self.turn),
+            work_timer: Arc::clone(&self.work_timer),
             connections: self.connections.clone(),
         }
     }
@@ -134,10 +134,10 @@ impl SlowLaneGuard {
     /// after each piece of work for the connection. Otherwise a sender that always has more to send would keep the
     /// thread from pausing.
     pub(super) fn pause_if_due(&self) {
-        let worked = self.turn.elapsed();
-        if worked >= MAX_TURN {
+        let worked = self.work_timer.elapsed();
+        if worked >= MAX_WORK_TIME {
             std::thread::sleep(pause_after(worked));
-            self.turn.begin();
+            self.work_timer.restart();
         }
     }
 }
@@ -172,10 +172,10 @@ mod tests {
         let clock = ManualClock::at(Millis(0));
         let lane = SlowLane::start(Arc::new(clock.clone()), gauge()).unwrap();
         let guest = lane.enter();
-        clock.advance(MAX_TURN);
-        assert_eq!(guest.turn.elapsed(), MAX_TURN);
+        clock.advance(MAX_WORK_TIME);
+        assert_eq!(guest.work_timer.elapsed(), MAX_WORK_TIME);
         guest.pause_if_due();
-        assert_eq!(guest.turn.elapsed(), Duration::ZERO);
+        assert_eq!(guest.work_timer.elapsed(), Duration::ZERO);
     }
 
     #[tokio::test]

@@ -47,7 +47,7 @@ impl SourceLimiter {
     }
 
     /// Returns the limits of the Ingestor's namespace, and the current time as time since the gateway's start.
-    fn tenant(&self, ingestor: &IngestorUid) -> Option<(Arc<Tenant>, Duration)> {
+    fn tenant_and_uptime(&self, ingestor: &IngestorUid) -> Option<(Arc<Tenant>, Duration)> {
         let tenants = self.tenants.read();
         let tenant = tenants.get(ingestor).cloned()?;
         let now = self.clock.instant();
@@ -57,12 +57,12 @@ impl SourceLimiter {
 
 impl SourceLimit for SourceLimiter {
     fn check(&self, ingestor: &IngestorUid) -> Result<(), String> {
-        self.tenant(ingestor)
+        self.tenant_and_uptime(ingestor)
             .map_or(Ok(()), |(tenant, now)| tenant.check_sources(now))
     }
 
     fn spend(&self, ingestor: &IngestorUid, events: u64) {
-        if let Some((tenant, now)) = self.tenant(ingestor) {
+        if let Some((tenant, now)) = self.tenant_and_uptime(ingestor) {
             tenant.spend_sources(events, now);
         }
     }

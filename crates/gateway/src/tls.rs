@@ -78,7 +78,7 @@ impl PemContents {
         let chain: Vec<_> = CertificateDer::pem_slice_iter(&self.certificate)
             .filter_map(Result::ok)
             .collect();
-        expiry::first(&chain).unwrap_or_default()
+        expiry::earliest(&chain).unwrap_or_default()
     }
 
     /// Returns two TLS configurations: the first asks clients for no certificate, and the second does.
@@ -160,13 +160,13 @@ impl Certificates {
     ) {
         metrics.certificate_expires.set(self.expires_at);
         let mut served_digest = self.digest;
-        let mut settling = Settling::default();
+        let mut debounce = Settling::default();
         let pause = || stop.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL));
         while pause().await.is_some() {
             let contents = match PemContents::read(&self.files).await {
                 Ok(contents) => contents,
                 Err(error) => {
-                    if settling.refuses(None) {
+                    if debounce.record_unusable(None) {
                         metrics.tls_reload_failures.inc();
                         warn!(
                             error = &error as &dyn std::error::Error,
@@ -178,19 +178,19 @@ impl Certificates {
             };
             let digest = contents.digest();
             if served_digest == digest {
-                settling.settled();
+                debounce.reset();
                 continue;
             }
             match contents.configs(&self.files) {
                 Ok(configs) => {
                     served_digest = digest;
-                    settling.settled();
+                    debounce.reset();
                     self.configs.store(Arc::new(configs));
                     metrics.tls_reloads.inc();
                     metrics.certificate_expires.set(contents.expires_at());
                     info!(certificate = %self.files.certificate.display(), "certificate read again");
                 }
-                Err(error) if settling.refuses(Some(digest)) => {
+                Err(error) if debounce.record_unusable(Some(digest)) => {
                     metrics.tls_reload_failures.inc();
                     warn!(
                         error = &error as &dyn std::error::Error,

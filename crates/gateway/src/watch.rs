@@ -43,8 +43,8 @@ use base::{
 use journal::port::Log;
 use ops::kube::{
     client,
-    trouble::{self, Trouble},
-    waits::Waits,
+    trouble::{self, LogThrottle},
+    waits::WatchBackoff,
 };
 
 /// Queue of changes that Kubernetes watches report to the gateway's catalog of Ingestors. A whole list of Ingestors
@@ -81,7 +81,7 @@ where
 {
     let mut listing = Vec::new();
     watcher(api, config)
-        .backoff(Waits::default())
+        .backoff(WatchBackoff::default())
         .filter_map(move |event| {
             let change = match event {
                 Err(error) => Some(Err(error)),
@@ -111,7 +111,7 @@ async fn forward<K: Send>(
     to_input: impl Fn(WatchChange<K>) -> Input + Send,
 ) {
     pin_mut!(changes);
-    let mut trouble = Trouble::default();
+    let mut watch_errors = LogThrottle::default();
     while let Some(Some(change)) = stop.run_until_cancelled(changes.next()).await {
         match change.map(&to_input) {
             Ok(input) => {
@@ -120,7 +120,7 @@ async fn forward<K: Send>(
                 }
             }
             Err(error) => {
-                let wait = trouble.interrupted(resource, &error, SystemClock.instant());
+                let wait = watch_errors.log_interruption(resource, &error, SystemClock.instant());
                 stop.run_until_cancelled(tokio::time::sleep(wait)).await;
             }
         }
@@ -131,7 +131,7 @@ async fn forward<K: Send>(
 pub(super) async fn ingestors(
     client: Client,
     namespace: Option<String>,
-    log: Arc<dyn Log>,
+    journal: Arc<dyn Log>,
     sender: Inputs,
     stop: CancellationToken,
     health: Arc<WatchHealth>,
@@ -143,7 +143,7 @@ pub(super) async fn ingestors(
     let parse = move |object: DeserializeGuard<Ingestor>| match object.0 {
         Ok(ingestor) => {
             let uid = IngestorUid(ingestor.metadata.uid.clone().unwrap_or_default().into());
-            let in_force = log.spec_in_force(&uid);
+            let in_force = journal.spec_in_force(&uid);
             Ok(Found { ingestor, in_force })
         }
         Err(invalid) => {
@@ -173,7 +173,7 @@ pub(super) async fn ingestors(
         },
         WatchChange::Deleted(object) => Input::IngestorDeleted(name_of(object.meta())),
     };
-    let changes = changes(api, client::watching()).inspect(|change| match change {
+    let changes = changes(api, client::watch_config()).inspect(|change| match change {
         Ok(_) => health.record_success(),
         Err(error) => health.record_failure(error),
     });
@@ -206,7 +206,7 @@ pub(super) async fn namespaces(
         }
         WatchChange::Deleted(object) => Input::NamespaceDeleted(object.name_any()),
     };
-    let changes = changes(api, client::watching());
+    let changes = changes(api, client::watch_config());
     forward("namespaces", changes, sender, stop, to_input).await;
 }
 
@@ -263,7 +263,7 @@ pub(super) async fn keys<K: KeyObject>(
     rereads: Arc<RereadQueue>,
 ) {
     let api: Api<K> = Api::namespaced(client, &key.namespace);
-    let mut config = client::watching();
+    let mut config = client::watch_config();
     if let Some(name) = &key.name {
         config = config.fields(&format!("metadata.name={name}"));
     }
@@ -283,7 +283,7 @@ async fn follow_secrets<K: KeyObject>(
     pin_mut!(changes);
     let mut has_listed = false;
     let mut direct_reads = DirectReads::default();
-    let mut trouble = Trouble::default();
+    let mut watch_errors = LogThrottle::default();
     let resource = format!("Secrets in {}", key.namespace);
     loop {
         let change = tokio::select! {
@@ -329,7 +329,7 @@ async fn follow_secrets<K: KeyObject>(
                 tokio::time::sleep(FORBIDDEN_RETRY).await;
             }
             Some(Err(error)) => {
-                trouble.interrupted(&resource, &error, SystemClock.instant());
+                watch_errors.log_interruption(&resource, &error, SystemClock.instant());
             }
         }
     }

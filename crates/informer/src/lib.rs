@@ -225,7 +225,7 @@ async fn next_watch_event(watch: &mut Option<Watch>) -> InformerEvent {
 /// Waits for the next line of a watch. Nothing is lost if the future is dropped.
 async fn read_event(lines: &mut Lines<Body>) -> InformerEvent {
     match lines.next().await {
-        Ok(Some(line)) => match object::change(&line) {
+        Ok(Some(line)) => match object::parse_watch_event(&line) {
             Ok(change) => InformerEvent::Change(change),
             Err(error) => InformerEvent::Failed(Failure::Refused(error.to_string())),
         },

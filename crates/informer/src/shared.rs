@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use feed::{MOST_BYTES, Version, WATCH, WatchEvent};
+use feed::{MAX_BATCH_BYTES, Version, WATCH_TIMEOUT, WatchEvent};
 use kube::client::Body;
 use tokio::sync::watch;
 
@@ -28,18 +28,18 @@ struct SharedWatch {
     objects: Objects,
     opened_at: Instant,
     lines: tokio::sync::Mutex<Lines<Body>>,
-    recent: watch::Sender<Recent>,
+    buffer: watch::Sender<ChangeBuffer>,
 }
 
 /// The latest changes from a shared watch.
 #[derive(Debug)]
-struct Recent {
+struct ChangeBuffer {
     /// Changes in their order; `None`: the watch has ended.
     changes: VecDeque<Option<WatchEvent>>,
     /// Size of the objects in `changes`, in bytes.
     bytes: usize,
     /// Number of earlier changes, which were dropped.
-    dropped: usize,
+    dropped_count: usize,
     /// No change after this version was dropped.
     complete_after: Version,
 }
@@ -47,7 +47,7 @@ struct Recent {
 /// Position of an informer in a shared watch.
 pub(super) struct Reader {
     watch: Arc<SharedWatch>,
-    recent: watch::Receiver<Recent>,
+    buffer: watch::Receiver<ChangeBuffer>,
     /// Number of changes that were read, or dropped before.
     next_index: usize,
     /// The informer already has the changes up to this version.
@@ -62,7 +62,7 @@ impl SharedWatches {
         let mut live = watches.iter().filter_map(Weak::upgrade);
         live.find_map(|watch| {
             let age = now.saturating_duration_since(watch.opened_at);
-            let is_usable = age + MIN_REMAINING < WATCH && watch.objects.covers(objects);
+            let is_usable = age + MIN_REMAINING < WATCH_TIMEOUT && watch.objects.covers(objects);
             is_usable.then(|| Reader::new(watch, after)).flatten()
         })
     }
@@ -75,22 +75,22 @@ impl SharedWatches {
         lines: Lines<Body>,
         opened_at: Instant,
     ) -> Reader {
-        let recent = Recent {
+        let buffer = ChangeBuffer {
             changes: VecDeque::new(),
             bytes: 0,
-            dropped: 0,
+            dropped_count: 0,
             complete_after: after,
         };
         let watch = Arc::new(SharedWatch {
             objects: objects.clone(),
             opened_at,
             lines: lines.into(),
-            recent: watch::Sender::new(recent),
+            buffer: watch::Sender::new(buffer),
         });
         let mut watches = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         watches.push(Arc::downgrade(&watch));
         Reader {
-            recent: watch.recent.subscribe(),
+            buffer: watch.buffer.subscribe(),
             watch,
             next_index: 0,
             after_version: after,
@@ -102,16 +102,16 @@ impl Reader {
     /// Creates a reader at the oldest buffered change. Returns `None` if the watch has ended (its last entry is `None`
     /// or an error), or has already dropped changes `after` that version.
     fn new(watch: Arc<SharedWatch>, after: Version) -> Option<Self> {
-        let recent = watch.recent.subscribe();
+        let buffer = watch.buffer.subscribe();
         let next_index = {
-            let recent = recent.borrow();
-            let last = recent.changes.back();
+            let buffer = buffer.borrow();
+            let last = buffer.changes.back();
             let is_open = !matches!(last, Some(None | Some(WatchEvent::Error { .. })));
-            (is_open && recent.complete_after <= after).then_some(recent.dropped)?
+            (is_open && buffer.complete_after <= after).then_some(buffer.dropped_count)?
         };
         Some(Self {
             watch,
-            recent,
+            buffer,
             next_index,
             after_version: after,
         })
@@ -129,9 +129,9 @@ impl Reader {
             }
             tokio::select! {
                 // This can't fail: the reader keeps the sender alive.
-                _ = self.recent.changed() => {}
+                _ = self.buffer.changed() => {}
                 mut lines = self.watch.lines.lock() => {
-                    if !self.recent.has_changed().unwrap_or_default() {
+                    if !self.buffer.has_changed().unwrap_or_default() {
                         let change = match read_event(&mut lines).await {
                             InformerEvent::Change(change) => Some(change),
                             InformerEvent::End => None,
@@ -139,7 +139,7 @@ impl Reader {
                                 Some(retry_event(format!("{other:?}")))
                             }
                         };
-                        self.watch.recent.send_modify(|recent| recent.push(change));
+                        self.watch.buffer.send_modify(|buffer| buffer.push(change));
                     }
                 }
             }
@@ -149,13 +149,13 @@ impl Reader {
     /// Returns the next buffered change that this reader's informer doesn't have yet; `None` if there is none. A reader
     /// whose next change was dropped from the buffer gets an error that makes it watch anew.
     fn next_buffered(&mut self) -> Option<InformerEvent> {
-        let recent = self.recent.borrow_and_update();
+        let buffer = self.buffer.borrow_and_update();
         loop {
-            let Some(offset) = self.next_index.checked_sub(recent.dropped) else {
+            let Some(offset) = self.next_index.checked_sub(buffer.dropped_count) else {
                 let message = "other readers of the watch are far ahead".to_owned();
                 return Some(InformerEvent::Change(retry_event(message)));
             };
-            let change = recent.changes.get(offset)?;
+            let change = buffer.changes.get(offset)?;
             self.next_index += 1;
             let Some(change) = change else {
                 return Some(InformerEvent::End);
@@ -167,15 +167,15 @@ impl Reader {
     }
 }
 
-impl Recent {
+impl ChangeBuffer {
     /// Buffers a change (`None` marks the watch's end), and drops the oldest ones beyond [`MOST_BYTES`].
     fn push(&mut self, change: Option<WatchEvent>) {
         self.bytes += size(change.as_ref());
         self.changes.push_back(change);
-        while self.bytes > MOST_BYTES && self.changes.len() > 1 {
+        while self.bytes > MAX_BATCH_BYTES && self.changes.len() > 1 {
             let dropped = self.changes.pop_front().flatten();
             self.bytes -= size(dropped.as_ref());
-            self.dropped += 1;
+            self.dropped_count += 1;
             let version = dropped.as_ref().and_then(version);
             self.complete_after = version.unwrap_or_default().max(self.complete_after);
         }
@@ -189,7 +189,7 @@ const fn retry_event(message: String) -> WatchEvent {
 
 const fn version(change: &WatchEvent) -> Option<Version> {
     match change {
-        WatchEvent::Added(object) | WatchEvent::Put(object) | WatchEvent::Gone(object) => {
+        WatchEvent::Added(object) | WatchEvent::Modified(object) | WatchEvent::Deleted(object) => {
             Some(object.version)
         }
         WatchEvent::Bookmark(version) => Some(*version),
@@ -199,9 +199,9 @@ const fn version(change: &WatchEvent) -> Option<Version> {
 
 fn size(change: Option<&WatchEvent>) -> usize {
     match change {
-        Some(WatchEvent::Added(object) | WatchEvent::Put(object) | WatchEvent::Gone(object)) => {
-            object.body.len()
-        }
+        Some(
+            WatchEvent::Added(object) | WatchEvent::Modified(object) | WatchEvent::Deleted(object),
+        ) => object.body.len(),
         Some(WatchEvent::Bookmark(_) | WatchEvent::Error { .. }) | None => 0,
     }
 }

@@ -19,6 +19,7 @@ macro_rules! assert_matches {
 }
 
 mod batches;
+mod bench;
 mod claims;
 mod ends;
 mod keys;
@@ -28,21 +29,20 @@ mod order;
 
 use std::{fmt, num::NonZeroU32, sync::Arc, time::Duration};
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use sha2::{Digest as _, Sha256};
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::watch;
 
+use self::bench::Bench;
 use super::{
     AppendError, Appended, Claim, End, Ended, FetchLimit, Items, Journal, Local, Parts, Source,
-    Subscription, Tally,
+    Subscription,
     facts::{FactSource, Facts},
     port::Log,
 };
-use crate::subscriber;
 use base::{
-    Epoch, Event, Holder, IngestorUid, Key, KeyHash, Origin, PayloadDigest, Record, RecordId,
-    SpecDigest, testing::clock::ManualClock, time::Clock as _, with_defaults,
+    Event, IngestorUid, Key, KeyHash, Record, RecordId, SpecDigest, testing::clock::ManualClock,
+    with_defaults,
 };
 
 with_defaults! {
@@ -249,165 +249,6 @@ const fn concat<const N: usize>(parts: [&[(&'static str, Case)]; 4]) -> [(&'stat
 type AppendResult = Result<Appended, AppendError>;
 
 const DAY: Duration = Duration::from_hours(24);
-
-/// A journal under test, with helpers for what most test cases do.
-#[derive(Debug)]
-struct Bench<'a> {
-    subject: Subject<'a>,
-    limits: Limits,
-    log: Option<Arc<dyn Log>>,
-    /// The whole journal. `None`: the case tests only its [`Log`].
-    journal: Option<Arc<dyn Journal>>,
-    source: OnceCell<Arc<dyn Source>>,
-}
-
-impl<'a> Bench<'a> {
-    fn new(subject: Subject<'a>) -> Self {
-        Self::with(subject, Limits::default())
-    }
-
-    fn with(subject: Subject<'a>, limits: Limits) -> Self {
-        let (log, journal) = subject.open(limits);
-        Self {
-            subject,
-            limits,
-            log: Some(log),
-            journal,
-            source: OnceCell::new(),
-        }
-    }
-
-    fn log(&self) -> &dyn Log {
-        self.log.as_deref().unwrap()
-    }
-
-    fn journal(&self) -> &dyn Journal {
-        self.journal.as_deref().unwrap()
-    }
-
-    /// Simulates a power cut, and opens the journal again.
-    fn crash(&mut self) {
-        self.subject.cut_power();
-        self.source = OnceCell::new();
-        (self.log, self.journal) = (None, None);
-        let (log, journal) = self.subject.open(self.limits);
-        (self.log, self.journal) = (Some(log), journal);
-    }
-
-    async fn source(&self) -> &dyn Source {
-        let Subject::Journal(storage) = self.subject else {
-            unreachable!("a log alone has no source")
-        };
-        let journal = || Arc::clone(self.journal.as_ref().unwrap());
-        let made = || storage.source(journal());
-        self.source.get_or_init(made).await.as_ref()
-    }
-
-    async fn highest_epoch(&self) -> Epoch {
-        if self.journal.is_none() {
-            return self.log().highest_epoch();
-        }
-        self.source().await.highest_epoch().await.unwrap()
-    }
-
-    /// Returns the Ingestor `name`, after storing its decision spec.
-    async fn ingestor(&self, name: &str) -> IngestorUid {
-        let ingestor = uid(name);
-        let text = spec_text(&ingestor).into();
-        self.log().put_spec(&ingestor, text).await.unwrap();
-        ingestor
-    }
-
-    fn event(&self, ingestor: &IngestorUid, body: &str) -> Event {
-        Event {
-            ingestor: ingestor.clone(),
-            spec: spec_digest(ingestor),
-            event_id: format!("id-{body:.40}").into(),
-            key: None,
-            payload: PayloadDigest(Sha256::digest(body).into()),
-            accepted_at: self.subject.clock().now(),
-            origin: Origin::Request,
-            traceparent: Some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01".into()),
-            headers: vec![
-                ("x-event".into(), "push".into()),
-                ("x-event".into(), "again".into()),
-            ],
-            query: "a=b&c=".into(),
-            body: Bytes::copy_from_slice(body.as_bytes()),
-        }
-    }
-
-    async fn try_append(&self, ingestor: &IngestorUid, body: &str) -> AppendResult {
-        self.log().append(self.event(ingestor, body)).await
-    }
-
-    async fn append(&self, ingestor: &IngestorUid, body: &str) -> RecordId {
-        accepted(self.try_append(ingestor, body).await)
-    }
-
-    /// Appends `count` events whose bodies are the Ingestor's name and a number, from 0.
-    async fn append_many(&self, ingestor: &IngestorUid, count: usize) -> Vec<RecordId> {
-        let mut ids = Vec::new();
-        for n in 0..count {
-            ids.push(self.append(ingestor, &format!("{ingestor}{n}")).await);
-        }
-        ids
-    }
-
-    /// Appends events until the journal refuses one. Returns the ids of the others, and the refusal.
-    async fn fill(&self, ingestor: &IngestorUid, body: &str) -> (Vec<RecordId>, AppendError) {
-        let mut ids = Vec::new();
-        loop {
-            match self.try_append(ingestor, body).await {
-                Err(error) => return (ids, error),
-                appended => ids.push(accepted(appended)),
-            }
-        }
-    }
-
-    /// Appends an event with an idempotency key that is remembered for a day.
-    async fn append_keyed(&self, ingestor: &IngestorUid, key: &str) -> AppendResult {
-        let event = keyed(self.event(ingestor, "body"), key, DAY);
-        self.log().append(event).await
-    }
-
-    /// Opens a subscription to the journal for the core `holder`, which has claimed no buckets with it yet.
-    async fn open(&self, holder: &str) -> Arc<dyn Subscription> {
-        let holder = Holder(holder.into());
-        if self.journal.is_none() {
-            return self.log().subscribe(holder).unwrap();
-        }
-        self.source().await.open(holder).await.unwrap()
-    }
-
-    /// Opens a core's subscription to the journal, and claims all buckets for it.
-    async fn subscribe(&self) -> Arc<dyn Subscription> {
-        let subscription = self.open("core-0#1").await;
-        claim_all(&*subscription, subscriber::everything()).await;
-        subscription
-    }
-
-    /// Asserts the counts of an Ingestor's events. Does nothing for a [`Log`] alone, which keeps no counts.
-    #[track_caller]
-    fn assert_counts<T: PartialEq + fmt::Debug>(
-        &self,
-        ingestor: &IngestorUid,
-        counts: impl FnOnce(Tally) -> T,
-        expected: T,
-    ) {
-        if self.journal.is_some() {
-            assert_eq!(counts(self.tally(ingestor)), expected);
-        }
-    }
-
-    fn tally(&self, ingestor: &IngestorUid) -> Tally {
-        let tally = self.journal().tally(ingestor);
-        let ends = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
-        let counted = ends + tally.damaged + tally.backlog;
-        assert_eq!(tally.requests + tally.replays, counted, "{tally:?}");
-        tally
-    }
-}
 
 fn uid(name: &str) -> IngestorUid {
     IngestorUid(name.into())

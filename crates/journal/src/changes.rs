@@ -44,10 +44,10 @@ impl<K> Since<K> {
 #[derive(Debug)]
 pub struct Changes<K> {
     /// Number of the latest change. Later changes get higher numbers.
-    latest: u64,
+    latest_change: u64,
     /// Value of `latest_change` when a reader last asked for changes. A key that has changed since then
     /// keeps its number if it changes again, because no reader has seen the first change yet.
-    last_read: u64,
+    last_read_change: u64,
     /// Number of the latest change whose key is forgotten. A reader that hasn't seen it must read the whole table.
     newest_forgotten: u64,
     number_by_key: HashMap<K, u64>,
@@ -58,8 +58,8 @@ impl<K> Default for Changes<K> {
     fn default() -> Self {
         Self {
             // Above the cursor of a new reader, which has to look at everything.
-            latest: 1,
-            last_read: 1,
+            latest_change: 1,
+            last_read_change: 1,
             newest_forgotten: 1,
             number_by_key: HashMap::new(),
             key_by_number: BTreeMap::new(),
@@ -70,45 +70,45 @@ impl<K> Default for Changes<K> {
 impl<K: Clone + Eq + Hash> Changes<K> {
     /// Records that the value of a key was changed, added or removed.
     pub fn note(&mut self, key: &K) {
-        if let Some(number) = self.number_by_key.get_mut(key) {
+        if let Some(change_number) = self.number_by_key.get_mut(key) {
             // No reader has seen the key's previous change yet, so that change covers this one too.
-            if *number > self.last_read {
+            if *change_number > self.last_read_change {
                 return;
             }
-            self.key_by_number.remove(number);
-            self.latest += 1;
-            *number = self.latest;
+            self.key_by_number.remove(change_number);
+            self.latest_change += 1;
+            *change_number = self.latest_change;
         } else {
-            self.latest += 1;
-            self.number_by_key.insert(key.clone(), self.latest);
+            self.latest_change += 1;
+            self.number_by_key.insert(key.clone(), self.latest_change);
         }
-        self.key_by_number.insert(self.latest, key.clone());
+        self.key_by_number.insert(self.latest_change, key.clone());
         if self.key_by_number.len() > MAX_REMEMBERED
-            && let Some((forgotten, oldest)) = self.key_by_number.pop_first()
+            && let Some((oldest_number, oldest_key)) = self.key_by_number.pop_first()
         {
-            self.number_by_key.remove(&oldest);
-            self.newest_forgotten = forgotten;
+            self.number_by_key.remove(&oldest_key);
+            self.newest_forgotten = oldest_number;
         }
     }
 
     /// Records that any value in the table may have changed, so that every reader looks at the whole table.
     pub fn note_all(&mut self) {
-        self.latest += 1;
-        self.newest_forgotten = self.latest;
+        self.latest_change += 1;
+        self.newest_forgotten = self.latest_change;
         self.number_by_key.clear();
         self.key_by_number.clear();
     }
 
     /// Returns the cursor for the next call, and the keys that changed since the call that returned `cursor`.
     pub fn since(&mut self, cursor: Cursor) -> (Cursor, Since<K>) {
-        self.last_read = self.latest;
+        self.last_read_change = self.latest_change;
         let keys = if cursor.0 < self.newest_forgotten {
             Since::All
         } else {
             let changed = self.key_by_number.range(cursor.0.saturating_add(1)..);
             Since::These(changed.map(|(_, key)| key.clone()).collect())
         };
-        (Cursor(self.latest), keys)
+        (Cursor(self.latest_change), keys)
     }
 }
 

@@ -55,16 +55,16 @@ impl SecretState {
     /// usable keys. Only the first problem is returned then, so that the Ingestor's condition gets a precise reason,
     /// such as `SecretMissing`.
     #[must_use]
-    pub fn of_all(mut unusable: Vec<Self>, is_closed: bool) -> Self {
+    pub fn of_all(mut problems: Vec<Self>, is_closed: bool) -> Self {
         if is_closed {
-            unusable.truncate(1);
+            problems.truncate(1);
         }
-        if unusable.len() > 1 {
-            let reasons: Vec<_> = unusable.iter().map(ToString::to_string).collect();
+        if problems.len() > 1 {
+            let reasons: Vec<_> = problems.iter().map(ToString::to_string).collect();
             let why = reasons.join("; ");
             return Self::NoKeys { why };
         }
-        unusable.pop().unwrap_or_default()
+        problems.pop().unwrap_or_default()
     }
 }
 

@@ -121,12 +121,12 @@ pub trait Subscription: Send + Sync + fmt::Debug + 'static {
 #[derive(Clone, Debug)]
 pub struct Local {
     journal: Arc<dyn Journal>,
-    facts: Arc<dyn FactSource>,
+    fact_source: Arc<dyn FactSource>,
     gateway: Option<Arc<str>>,
     /// Cancelled when the gateway accepts no more events.
     draining: CancellationToken,
     sender: Option<Arc<dyn Sender>>,
-    stored: watch::Sender<StoredObservations>,
+    stored_observations: watch::Sender<StoredObservations>,
 }
 
 impl Local {
@@ -134,11 +134,11 @@ impl Local {
     pub fn new(journal: Arc<dyn Journal>, facts: Arc<dyn FactSource>) -> Self {
         Self {
             journal,
-            facts,
+            fact_source: facts,
             gateway: None,
             draining: CancellationToken::new(),
             sender: None,
-            stored: watch::Sender::default(),
+            stored_observations: watch::Sender::default(),
         }
     }
 
@@ -152,7 +152,10 @@ impl Local {
     /// Sets the channel that gets the cores' reports of how many Observations are stored.
     #[must_use]
     pub fn reporting_to(self, stored: watch::Sender<StoredObservations>) -> Self {
-        Self { stored, ..self }
+        Self {
+            stored_observations: stored,
+            ..self
+        }
     }
 
     /// Sets the token that is cancelled when the gateway prepares to stop. Cores can then no longer store events
@@ -205,26 +208,29 @@ impl IngestorStates for Local {
     }
 
     fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
-        self.facts.facts(ingestor)
+        self.fact_source.facts(ingestor)
     }
 
     fn all_facts(&self) -> Vec<(IngestorUid, Facts)> {
-        self.facts.all()
+        self.fact_source.all()
     }
 
     /// Returns the changes of Ingestors' event counts and states since `cursor`. `heard` is the next cursor.
     fn news(&self, cursor: NewsCursor) -> News {
-        let (tallies, changed_tallies) = self.journal.tallies_since(cursor.tallies);
-        let (facts, changed_facts) = self.facts.since(cursor.facts);
+        let (tally_cursor, changed_tallies) = self.journal.tallies_since(cursor.tallies);
+        let (facts_cursor, changed_facts) = self.fact_source.since(cursor.facts);
         News {
-            heard: NewsCursor { tallies, facts },
+            heard: NewsCursor {
+                tallies: tally_cursor,
+                facts: facts_cursor,
+            },
             tallies: changed_tallies,
             facts: changed_facts,
         }
     }
 
     fn changes(&self) -> watch::Receiver<u64> {
-        self.facts.changes()
+        self.fact_source.changes()
     }
 
     fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>> {
@@ -241,7 +247,7 @@ impl Intake for Local {
     }
 
     fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()> {
-        self.stored.send_replace(stored);
+        self.stored_observations.send_replace(stored);
         async {}.boxed()
     }
 

@@ -47,23 +47,23 @@ pub fn add(sum: &mut Tally, tally: &Tally) {
 /// is kept: the worst state of a Secret, a full share of the journal, a refused spec, or an event that is stored in
 /// only one region (`single`).
 pub fn merge(per_gateway: impl IntoIterator<Item = Facts>) -> Option<Facts> {
-    per_gateway.into_iter().reduce(|mut merged, facts| {
-        merged.generation = merged.generation.min(facts.generation);
-        merged.serving |= facts.serving;
-        merged.share_full |= facts.share_full;
-        merged.single |= facts.single;
-        merged.endpoint = merged.endpoint.or(facts.endpoint);
-        merged.refused = merged.refused.or(facts.refused);
-        if facts.unused.len() > merged.unused.len() {
-            merged.unused = facts.unused;
+    per_gateway.into_iter().reduce(|mut merged, other| {
+        merged.generation = merged.generation.min(other.generation);
+        merged.serving |= other.serving;
+        merged.share_full |= other.share_full;
+        merged.single |= other.single;
+        merged.endpoint = merged.endpoint.or(other.endpoint);
+        merged.refused = merged.refused.or(other.refused);
+        if other.unused.len() > merged.unused.len() {
+            merged.unused = other.unused;
         }
-        if facts.keys.len() > merged.keys.len() {
-            merged.keys = facts.keys;
+        if other.keys.len() > merged.keys.len() {
+            merged.keys = other.keys;
         }
-        if secret_severity(&facts.secret) > secret_severity(&merged.secret) {
-            merged.secret = facts.secret;
+        if secret_severity(&other.secret) > secret_severity(&merged.secret) {
+            merged.secret = other.secret;
         }
-        for requests in facts.refused_requests {
+        for requests in other.refused_requests {
             add_refused_requests(&mut merged.refused_requests, requests);
         }
         merged

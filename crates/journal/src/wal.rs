@@ -51,11 +51,11 @@ use self::{
     disk::{OpenDirError, RealDisk},
     engine::{Engine, lock},
     entry::headers_of,
-    format::Kind,
+    format::EntryKind,
     index::keys::KeySlot,
-    read::{Entry, read_off_thread},
+    read::{ReadResult, read_entries},
     recover::SPEC_IN_FORCE,
-    stage::{Admission, Effect, Prepared},
+    stage::{Admission, Effect, EncodedEvent},
 };
 use super::{AppendError, Appended, EarlierDelivery, Event, IngestorUid, LogId, SpecDigest};
 use base::{disk, time::Clock};
@@ -70,13 +70,13 @@ pub use recover::RecoverError;
 pub struct Wal {
     engine: Arc<Engine>,
     committer: Mutex<Option<JoinHandle<()>>>,
-    broken: CancellationToken,
+    panicked: CancellationToken,
 }
 
 impl fmt::Debug for Wal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Wal")
-            .field("log", &self.engine.log)
+            .field("log", &self.engine.log_id)
             .finish_non_exhaustive()
     }
 }
@@ -144,7 +144,7 @@ impl Wal {
         Ok(Arc::new(Self {
             engine,
             committer: Mutex::new(None),
-            broken: CancellationToken::new(),
+            panicked: CancellationToken::new(),
         }))
     }
 
@@ -170,23 +170,23 @@ impl Wal {
     /// to do.
     #[cfg(feature = "testing")]
     pub fn step(&self) -> bool {
-        self.engine.cycle() == engine::Next::Again
+        self.engine.commit_round() == engine::NextStep::Again
     }
 
     /// Starts the thread that writes the journal.
     fn start(engine: Engine) -> Result<Arc<Self>, OpenError> {
         let engine = Arc::new(engine);
-        let committer = Arc::clone(&engine);
-        let broken = CancellationToken::new();
-        let on_panic = broken.clone();
+        let thread_engine = Arc::clone(&engine);
+        let panicked = CancellationToken::new();
+        let on_panic = panicked.clone();
         let thread = thread::Builder::new()
             .name("journal".to_owned())
-            .spawn(move || committer::run(&committer, &on_panic))
+            .spawn(move || committer::run(&thread_engine, &on_panic))
             .map_err(OpenError::Thread)?;
         Ok(Arc::new(Self {
             engine,
             committer: Mutex::new(Some(thread)),
-            broken,
+            panicked,
         }))
     }
 
@@ -194,7 +194,7 @@ impl Wal {
     /// can be made durable: the journal is closed, and events that waited to be written have failed.
     #[must_use]
     pub fn broken(&self) -> CancellationToken {
-        self.broken.clone()
+        self.panicked.clone()
     }
 
     /// Closes the journal and waits for the thread that writes it, which takes one group commit at most.
@@ -212,19 +212,19 @@ impl Wal {
     /// Appends an event to the journal. With `force`, the replay of an already replayed dead letter is allowed.
     async fn append_event(&self, event: Event, force: bool) -> Result<Appended, AppendError> {
         let limit = self.engine.options.record_bytes;
-        let prepared = Prepared::new(&event, headers_of(&event), force, limit)?;
+        let encoded = EncodedEvent::new(&event, headers_of(&event), force, limit)?;
         // Free the event: what follows needs only its encoded form.
         drop(event);
-        let admission = self.engine.admit(&prepared)?;
-        self.append_prepared(prepared, admission).await
+        let admission = self.engine.admit(&encoded)?;
+        self.finish_append(encoded, admission).await
     }
 
     /// Waits until an encoded event is durable, or turns out to be a repeated delivery. `admission` is the result of
     /// the caller's attempt to add the event to the next group commit. If that commit is full or writes the same
     /// idempotency key, this function waits for it and tries again.
-    async fn append_prepared(
+    async fn finish_append(
         &self,
-        prepared: Prepared,
+        encoded: EncodedEvent,
         mut admission: Admission,
     ) -> Result<Appended, AppendError> {
         loop {
@@ -244,7 +244,7 @@ impl Wal {
                     None => {}
                 },
             }
-            admission = self.engine.admit(&prepared)?;
+            admission = self.engine.admit(&encoded)?;
         }
     }
 
@@ -255,8 +255,8 @@ impl Wal {
         key: &KeySlot,
     ) -> Result<Option<EarlierDelivery>, AppendError> {
         let source = self.engine.state().entry_source(key.location);
-        let entry = match read_off_thread(vec![source], self.engine.seed).await.pop() {
-            Some(Entry::Failed(error)) => return Err(AppendError::Disk(error.to_string())),
+        let entry = match read_entries(vec![source], self.engine.crc_seed).await.pop() {
+            Some(ReadResult::Failed(error)) => return Err(AppendError::Disk(error.to_string())),
             None => return Err(AppendError::Disk("reading a key's entry failed".to_owned())),
             Some(entry) => entry,
         };
@@ -291,16 +291,16 @@ impl Wal {
             if in_force.is_some_and(|spec| spec.digest == digest) {
                 return Ok(digest);
             }
-            let number = state.index.number_or_insert(&ingestor);
+            let ingestor_id = state.index.intern_ingestor(&ingestor);
             let mut payload = Vec::new();
             entry::put_spec(&mut payload, &ingestor, &text);
             let effect = Effect::Spec {
-                ingestor: number,
+                ingestor: ingestor_id,
                 digest,
                 text,
             };
             self.engine
-                .stage(&mut state, Kind::Spec, SPEC_IN_FORCE, &payload, effect)
+                .stage_control(&mut state, EntryKind::Spec, SPEC_IN_FORCE, &payload, effect)
         };
         commit.wait().await?;
         Ok(digest)
@@ -311,16 +311,23 @@ impl Wal {
         let commit = {
             let mut state = self.engine.state();
             state.check_accepting()?;
-            let Some(number) = state.index.number_of(&ingestor) else {
+            let Some(ingestor_id) = state.index.ingestor_id(&ingestor) else {
                 return Ok(());
             };
-            let known = state.index.ingestor(number);
+            let known = state.index.ingestor(ingestor_id);
             if known.is_none_or(|ingestor| ingestor.is_deleted) {
                 return Ok(());
             }
-            let effect = Effect::Forget { ingestor: number };
-            self.engine
-                .stage(&mut state, Kind::Forget, 0, ingestor.0.as_bytes(), effect)
+            let effect = Effect::Deletion {
+                ingestor: ingestor_id,
+            };
+            self.engine.stage_control(
+                &mut state,
+                EntryKind::Deletion,
+                0,
+                ingestor.0.as_bytes(),
+                effect,
+            )
         };
         Ok(commit.wait().await?)
     }

@@ -155,9 +155,9 @@ pub trait Source: Send + Sync + fmt::Debug + 'static {
     /// Returns the Ingestors whose event counts or states at the gateway ([`Facts`]) have changed since an earlier
     /// call. `cursor` comes from the result of that call. This default implementation records no changes, and
     /// returns [`Since::All`]: any may have changed.
-    fn news(&self, heard: NewsCursor) -> News {
+    fn news(&self, cursor: NewsCursor) -> News {
         News {
-            heard,
+            heard: cursor,
             tallies: Since::All,
             facts: Since::All,
         }

@@ -55,13 +55,14 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
     };
     // A "wish" is a signed control message, such as the confirmation of an Amazon SNS subscription.
     if verifiers.iter().any(|entry| entry.wish(request).is_some()) {
-        let what = "it is signed, and asks the gateway to confirm a subscription: it is no event";
-        steps.push(step("signature", Ok(what.to_owned())));
+        let message =
+            "it is signed, and asks the gateway to confirm a subscription: it is no event";
+        steps.push(step("signature", Ok(message.to_owned())));
         return steps;
     }
     let body = unpacked_body.unwrap_or(request.body);
-    let wrapped = decide::body::wrapped(content_type, body);
-    let other_bodies = [unpacked_body, wrapped.as_deref().map(str::as_bytes)];
+    let form_payload = decide::body::wrapped(content_type, body);
+    let other_bodies = [unpacked_body, form_payload.as_deref().map(str::as_bytes)];
     let verdict = verify_any_body(verifiers, request, &other_bodies);
     let accepted = verdict.as_ref().ok();
     let id = accepted.map(|accepted| describe_delivery_id(endpoint, accepted, request, body));
@@ -106,9 +107,9 @@ pub fn stored_parts(
     request: &Request<'_>,
 ) -> Result<(Headers, Vec<u8>), Problem> {
     let unpacked = unpack_body(endpoint, request)?;
-    let assumed = media::assumed_type(request.headers);
+    let default_type = media::assumed_type(request.headers);
     let is_stored = |name: &HeaderName| {
-        let is_replaced = assumed.is_some() && *name == CONTENT_TYPE;
+        let is_replaced = default_type.is_some() && *name == CONTENT_TYPE;
         let describes_packed_body =
             unpacked.is_some() && [CONTENT_ENCODING, CONTENT_LENGTH].contains(name);
         !is_replaced && !describes_packed_body && !endpoint.hidden.contains(name)
@@ -118,8 +119,9 @@ pub fn stored_parts(
         let value = String::from_utf8_lossy(value.as_bytes());
         (name.as_str().into(), value.into())
     });
-    let assumed = assumed.map(|media_type| (CONTENT_TYPE.as_str().into(), media_type.into()));
-    let headers = stored.chain(assumed).collect();
+    let default_type =
+        default_type.map(|media_type| (CONTENT_TYPE.as_str().into(), media_type.into()));
+    let headers = stored.chain(default_type).collect();
     Ok((headers, unpacked.unwrap_or_else(|| request.body.to_vec())))
 }
 
@@ -131,12 +133,12 @@ fn check_method(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Pr
     if endpoint.methods.contains(request.method) {
         return Ok(request.method.to_string());
     }
-    let served: Vec<_> = endpoint.methods.iter().map(http::Method::as_str).collect();
+    let allowed: Vec<_> = endpoint.methods.iter().map(http::Method::as_str).collect();
     let problem = Kind::MethodNotAllowed.because("the endpoint serves other methods");
-    Err(problem.inside(format!(
+    Err(problem.with_operator_note(format!(
         "it is a {}, and the endpoint serves {}",
         request.method,
-        served.join(", ")
+        allowed.join(", ")
     )))
 }
 
@@ -144,7 +146,9 @@ fn check_size(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Prob
     let (bytes, max) = (request.body.len(), endpoint.max_body);
     if bytes > max {
         let problem = Problem::too_large(max);
-        return Err(problem.inside(format!("it has {bytes} bytes, and maxBodyBytes is {max}")));
+        return Err(
+            problem.with_operator_note(format!("it has {bytes} bytes, and maxBodyBytes is {max}"))
+        );
     }
     Ok(format!("{bytes} of {max} bytes"))
 }

@@ -51,14 +51,14 @@ pub fn stream(files: &[CrdFile]) -> String {
 /// # Errors
 /// The folder or a file can't be written. The error names the first path that failed.
 pub fn write(files: &[CrdFile], folder: &Path) -> Result<Vec<PathBuf>, WriteError> {
-    let failed = |path: &Path| {
+    let write_error = |path: &Path| {
         let path = path.to_owned();
         move |source| WriteError { path, source }
     };
-    fs::create_dir_all(folder).map_err(failed(folder))?;
+    fs::create_dir_all(folder).map_err(write_error(folder))?;
     let write_file = |file: &CrdFile| {
         let path = folder.join(&file.name);
-        fs::write(&path, &file.text).map_err(failed(&path))?;
+        fs::write(&path, &file.text).map_err(write_error(&path))?;
         Ok(path)
     };
     files.iter().map(write_file).collect()

@@ -73,7 +73,7 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     for problem in &migrated.problems {
         writeln!(streams.err, "{problem}")?;
     }
-    Ok(Exit::of(migrated.problems.is_empty()))
+    Ok(Exit::from_success(migrated.problems.is_empty()))
 }
 
 /// Converts documents with objects of Zen Watcher into objects of Zen Fabric. Does no I/O.
@@ -152,13 +152,13 @@ fn append_yaml(
     if !text.is_empty() {
         text.push_str("---\n");
     }
-    let end = if converted.unmapped.is_empty() {
+    let heading_end = if converted.unmapped.is_empty() {
         "."
     } else {
         ". Without a counterpart:"
     };
     // Writing to a String can't fail.
-    writeln!(text, "# From {title}{end}").ok();
+    writeln!(text, "# From {title}{heading_end}").ok();
     for UnmappedField { field, advice: why } in &converted.unmapped {
         writeln!(text, "#   {}: {why}", one_line(field)).ok();
     }

@@ -113,7 +113,7 @@ fn send_event_responses() -> Value {
         "text/plain": { "schema": { "type": "string" } },
         "text/xml": { "schema": { "type": "string" } },
     });
-    let mut answers = Map::from_iter([
+    let mut responses = Map::from_iter([
         ("200", accepted("The event is on disk, or a provider's question is answered. Some providers get an empty body.", handshakes)),
         ("201", accepted("The event became the Observation that `Location` names.", json.clone())),
         ("202", accepted("The event is on disk. Don't send it again.", json)),
@@ -126,9 +126,9 @@ fn send_event_responses() -> Value {
     }
     for (status, titles) in titles {
         let titles = titles.into_iter().collect::<Vec<_>>().join(". ");
-        answers.insert(status.to_string(), refusal_response(status, &titles));
+        responses.insert(status.to_string(), refusal_response(status, &titles));
     }
-    answers.into()
+    responses.into()
 }
 
 fn refusal_response(status: u16, titles: &str) -> Value {

@@ -145,7 +145,7 @@ pub(super) fn read_input(file: &Path, streams: &mut Streams<'_>) -> io::Result<I
 
 /// Decodes UTF-8, or UTF-16, which older shells of Windows write for `kubectl get … > file`.
 fn decode_text(bytes: Vec<u8>) -> io::Result<String> {
-    let unit: fn([u8; 2]) -> u16 = match bytes.get(..2) {
+    let decode_unit: fn([u8; 2]) -> u16 = match bytes.get(..2) {
         Some([0xff, 0xfe]) => u16::from_le_bytes,
         Some([0xfe, 0xff]) => u16::from_be_bytes,
         Some(_) | None => {
@@ -154,7 +154,7 @@ fn decode_text(bytes: Vec<u8>) -> io::Result<String> {
         }
     };
     let (pairs, _) = bytes.as_chunks::<2>();
-    let text = char::decode_utf16(pairs.iter().copied().map(unit));
+    let text = char::decode_utf16(pairs.iter().copied().map(decode_unit));
     let text: Result<String, _> = text.collect();
     text.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
@@ -173,7 +173,7 @@ pub fn validate(inputs: &[Input]) -> Report {
     let mut server = Server::new();
     let (mut accepted, mut secrets, mut complaints) = (Vec::new(), Vec::new(), Vec::new());
     for document in &documents {
-        let mut faults = match server.judge(&document.object) {
+        let mut faults = match server.dry_run_create(&document.object) {
             Verdict::Foreign => {
                 report.foreign.push(document.title());
                 continue;
@@ -204,10 +204,10 @@ pub fn validate(inputs: &[Input]) -> Report {
     complaints.extend(lints::lint(&accepted, &secrets));
     complaints.extend(duplicate_documents(&documents));
     for document in &documents {
-        let about_it = complaints.extract_if(.., |(about, _)| ptr::eq(*about, document));
+        let its_own = complaints.extract_if(.., |(about, _)| ptr::eq(*about, document));
         report
             .findings
-            .extend(about_it.map(|(_, complaint)| complaint.locate(document)));
+            .extend(its_own.map(|(_, complaint)| complaint.locate(document)));
     }
     report
 }
@@ -259,7 +259,7 @@ fn check_rule(object: Value) -> Result<(), Complaint> {
 /// Checks the patch of a remediation, and the CEL expression that verifies its effect.
 fn check_action(action: &Action, verify: Option<&Verify>) -> Result<(), Complaint> {
     if let Some(patch) = &action.patch {
-        remedy::plan::read(patch).map_err(|refusal| error("", refusal.message))?;
+        remedy::plan::parse_patch(patch).map_err(|refusal| error("", refusal.message))?;
     }
     if let Some(verify) = verify {
         remedy::verify::compile(verify).map_err(|why| error("spec.verify.expression", why))?;
@@ -271,7 +271,7 @@ fn check_action(action: &Action, verify: Option<&Verify>) -> Result<(), Complain
 fn namespace_faults(namespace: &Value) -> Vec<Complaint> {
     let annotations = namespace.pointer("/metadata/annotations").cloned();
     let annotations = annotations.and_then(|value| serde_json::from_value(value).ok());
-    let faults = tenant::complaints(&annotations.unwrap_or_default());
+    let faults = tenant::invalid_annotations(&annotations.unwrap_or_default());
     let complaint = |why| error("metadata.annotations", why);
     faults.into_iter().map(complaint).collect()
 }
@@ -340,7 +340,7 @@ impl Report {
     pub fn exit(&self) -> Exit {
         if !self.unreadable.is_empty() {
             Exit::Usage
-        } else if self.invalid() > 0 {
+        } else if self.invalid_count() > 0 {
             Exit::Failure
         } else {
             Exit::Success
@@ -359,7 +359,7 @@ impl Report {
 
     /// Returns the number of invalid documents.
     #[must_use]
-    pub fn invalid(&self) -> usize {
+    pub fn invalid_count(&self) -> usize {
         let places = self.errors().map(|error| (&error.file, error.document));
         places.collect::<BTreeSet<_>>().len()
     }
@@ -396,9 +396,17 @@ impl fmt::Display for Report {
                 "not checked, of a kind that this build does not know: {title}"
             )?;
         }
-        let invalid = self.invalid();
+        let invalid = self.invalid_count();
         let valid = self.checked.saturating_sub(invalid);
         writeln!(f, "{valid} valid, {invalid} invalid")
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Report {
+    pub fn invalid(&self) -> usize {
+        self.invalid_count()
     }
 }
 

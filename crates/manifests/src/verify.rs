@@ -24,7 +24,7 @@ use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 pub(super) use self::capture::CapturedRequest;
 use self::{
     causes::Diagnosis,
-    lookup::{AuthKeys, ObjectSource, learn_public_keys, secret},
+    lookup::{AuthKeys, ObjectSource, load_missing_keys, secret},
     report::{Check, Report},
 };
 use api::{Ingestor, ingestor::Auth, paths};
@@ -110,7 +110,7 @@ pub async fn run(
         Format::Text => write!(streams.out, "{report}")?,
         Format::Json => streams.print_json(&report)?,
     }
-    Ok(Exit::of(report.accepted))
+    Ok(Exit::from_success(report.accepted))
 }
 
 /// Returns the captured request, with the changes that the flags make to it.
@@ -134,15 +134,17 @@ fn read_capture(args: &Args, streams: &mut Streams<'_>) -> Result<CapturedReques
         captured.headers.append(name.clone(), value.clone());
     }
     if let Some(data) = &args.data {
-        let body = request::read_body(data, streams).map_err(|error| error.exiting(Exit::Usage))?;
+        let body =
+            request::read_body(data, streams).map_err(|error| error.with_exit(Exit::Usage))?;
         captured.body = Some(body.to_vec());
         captured.is_rewritten = false;
     }
     captured.method = args.method.clone().or(captured.method);
     captured.url = args.url.clone().or(captured.url);
     captured.sent_at = args.at.or(captured.sent_at);
-    let length = captured.headers.get(header::CONTENT_LENGTH);
-    if captured.body.is_none() && length.is_some_and(|length| length != "0") {
+    let content_length = captured.headers.get(header::CONTENT_LENGTH);
+    if captured.body.is_none() && content_length.is_some_and(|content_length| content_length != "0")
+    {
         return Err(Failure::usage(
             "the capture has no body, as `curl -v` doesn't print it: give it with --data",
         ));
@@ -182,7 +184,7 @@ fn given_secrets(args: &Args, environment: &Environment) -> Result<Vec<SecretByt
 }
 
 fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
-    request::read_file(path).map_err(|failure| failure.exiting(Exit::Usage))
+    request::read_file(path).map_err(|failure| failure.with_exit(Exit::Usage))
 }
 
 /// Looks up the Ingestor and its keys, and judges the request as its endpoint would.
@@ -252,7 +254,7 @@ async fn judge_capture(
         target: &target,
         certificates: &certificates,
     };
-    learn_public_keys(&verifiers, &request, &given).await?;
+    load_missing_keys(&verifiers, &request, &given).await?;
     let diagnosis = Diagnosis {
         entries: &entries,
         info,
@@ -273,15 +275,15 @@ fn add_checks(
     captured: &CapturedRequest,
     request: Request<'_>,
 ) -> Report {
-    let signed = captured
+    let original = captured
         .is_rewritten
         .then(|| diagnosis.signed_body(&request));
-    let signed = signed.flatten();
-    if let Some((change, _)) = &signed {
+    let original = original.flatten();
+    if let Some((change, _)) = &original {
         let note = format!("the capture has a rewritten body; {change}, it matches");
         report.notes.push(note);
     }
-    let body = signed.as_ref();
+    let body = original.as_ref();
     let body = body.map_or(request.body, |(_, body)| body.as_slice());
     let request = Request { body, ..request };
     for step in judge::judge(endpoint, diagnosis.verifiers, &request) {
@@ -326,15 +328,15 @@ pub(super) fn endpoint_of(target: &str) -> Option<(&str, &str)> {
 /// Checks whether the request was sent to the Ingestor's endpoint. Both results are texts for the report. `path` is the
 /// namespace and name in the request's URL; `None` if that isn't a `/hooks/` URL, as with a request bin.
 fn check_route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String, String> {
-    let own_path = paths::path_of(ingestor);
+    let endpoint_path = paths::path_of(ingestor);
     let (namespace, name) =
-        own_path.ok_or("the Ingestor has no webhook: the gateway answers 404")?;
+        endpoint_path.ok_or("the Ingestor has no webhook: the gateway answers 404")?;
     let url = format!("/hooks/{namespace}/{name}");
     if !ingestor.spec.enabled {
         return Err("spec.enabled is false: the gateway answers 404".to_owned());
     }
     match path {
-        Some(path) if own_path != Some(path) => {
+        Some(path) if endpoint_path != Some(path) => {
             let (namespace, name) = path;
             Err(format!(
                 "it was sent to /hooks/{namespace}/{name}, and the endpoint is {url}: the gateway answers 404"

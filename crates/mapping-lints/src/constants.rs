@@ -10,8 +10,8 @@ const TEMPLATES: [(&str, &str); 3] = [("{{", "}}"), ("$(", ")"), ("${", "}")];
 
 /// Finds constants of the field at `path` that look like expressions: `body.kind`, `$(body.kind)`, `{{ .body.kind }}`.
 pub(super) fn find(path: &str, field: &Field, scope: Scope) -> Vec<Finding> {
-    let plain = [("value", &field.value), ("default", &field.default)];
-    let plain = plain
+    let direct = [("value", &field.value), ("default", &field.default)];
+    let direct = direct
         .into_iter()
         .filter_map(|(part, text)| Some((part.to_owned(), text.as_ref()?)));
     let mapped = field.map.iter();
@@ -26,7 +26,7 @@ pub(super) fn find(path: &str, field: &Field, scope: Scope) -> Vec<Finding> {
             fatal: false,
         })
     };
-    plain.chain(mapped).filter_map(finding).collect()
+    direct.chain(mapped).filter_map(finding).collect()
 }
 
 /// Returns the expression that a constant in an Ingestor was probably meant to be.

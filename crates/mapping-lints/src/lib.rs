@@ -11,7 +11,7 @@ use decide::{media, vocabulary};
 
 use api::{
     Ingestor,
-    ingestor::{Field, Inside, Normalize},
+    ingestor::{ClusterSource, Field, Normalize},
 };
 use endpoint::routes::Endpoint;
 
@@ -34,7 +34,7 @@ pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
     let context = LintContext {
         endpoint,
         normalize,
-        cluster_source: spec.source.inside(),
+        cluster_source: spec.source.in_cluster(),
     };
     let mut findings = Vec::new();
     if let Some(text) = &spec.explode {
@@ -113,7 +113,7 @@ struct LintContext<'a> {
     endpoint: Option<&'a Endpoint>,
     normalize: &'a Normalize,
     /// Source inside the cluster, if the Ingestor has one instead of an endpoint.
-    cluster_source: Option<Inside<'a>>,
+    cluster_source: Option<ClusterSource<'a>>,
 }
 
 impl LintContext<'_> {
@@ -180,10 +180,7 @@ impl LintContext<'_> {
         let Some(endpoint) = self.endpoint else {
             return self.cluster_source?.lacks_header(name);
         };
-        let is_hidden = endpoint
-            .hidden
-            .iter()
-            .any(|is_hidden| is_hidden.as_str() == name);
+        let is_hidden = endpoint.hidden.iter().any(|header| header.as_str() == name);
         is_hidden.then(|| {
             format!("the header {name} carries a credential, and is not stored with the event")
         })
@@ -191,7 +188,7 @@ impl LintContext<'_> {
 
     /// Explains why `event.<name>` never exists, or never equals a string that the expression compares it with.
     fn why_event_field_absent(&self, lookup: &Lookup, name: &str) -> Option<String> {
-        let inner = lookup.path.get(1);
+        let subfield = lookup.path.get(1);
         let why_never_equal = |canonical: fn(&str) -> Option<&'static str>| {
             let mut compared = lookup.compared.iter().map(|word| &**word);
             let word = compared.find(|word| canonical(word) != Some(*word))?;
@@ -212,7 +209,7 @@ impl LintContext<'_> {
                 Some("normalize has no ended, so that no event has it".to_owned())
             }
             "source" | "eventType" | "detectedAt" | "ended" | "resource" => None,
-            "details" => inner
+            "details" => subfield
                 .filter(|detail| !self.normalize.details.contains_key(&***detail))
                 .map(|detail| unknown_detail(detail)),
             _ => Some(format!(
@@ -246,7 +243,7 @@ fn lint_vocabulary(name: &str, field: &Field, is_known: fn(&str) -> bool) -> Vec
     let program = field.expression.as_deref();
     let scope = Scope::REQUEST.with(Variable::Item);
     let program = program.and_then(|text| Program::compile(text, scope).ok());
-    let Some((texts, is_exhaustive)) = program.map(|program| program.outcomes()) else {
+    let Some((texts, is_exhaustive)) = program.map(|program| program.constant_results()) else {
         return Vec::new();
     };
     let is_valid =

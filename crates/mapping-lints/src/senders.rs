@@ -124,8 +124,8 @@ fn lint_response_status(endpoint: &Endpoint) -> Option<Finding> {
 /// Returns a finding if the header that should identify deliveries is the same in many of them. All but the first
 /// would be refused.
 fn lint_idempotency_header(endpoint: &Endpoint) -> Option<Finding> {
-    let events = SCHEMES.iter().filter_map(|scheme| scheme.about.event);
-    let mut constant = events.chain(CONSTANT_HEADERS);
+    let event_type_headers = SCHEMES.iter().filter_map(|scheme| scheme.about.event);
+    let mut constant = event_type_headers.chain(CONSTANT_HEADERS);
     let name = &endpoint.replay.header;
     constant.any(|constant| name == constant).then(|| Finding {
         field: "source.webhook.idempotency.header".to_owned(),

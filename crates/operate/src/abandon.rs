@@ -171,8 +171,12 @@ async fn give_up(
             return Ok(None);
         }
         let counts = lost.iter().map(|entry| entry.events);
-        let events = counts.fold(0, i64::saturating_add);
-        let backlog = status.backlog.unwrap_or(0).saturating_sub(events).max(0);
+        let lost_count = counts.fold(0, i64::saturating_add);
+        let backlog = status
+            .backlog
+            .unwrap_or(0)
+            .saturating_sub(lost_count)
+            .max(0);
         let target = Target {
             uid: ingestor.uid().unwrap_or_default(),
             resource_version: ingestor.resource_version().unwrap_or_default(),
@@ -181,7 +185,7 @@ async fn give_up(
         };
         attempts += 1;
         match status::abandon(client, &target, &remaining, backlog).await {
-            Ok(_) => return Ok(Some((ingestor, events))),
+            Ok(_) => return Ok(Some((ingestor, lost_count))),
             Err(failure) if failure.cause.code() == Some(409) && attempts < MAX_ATTEMPTS => {
                 let api: Api<Ingestor> = Api::namespaced(client.clone(), &target.namespace);
                 let Some(latest) = api.get_opt(&target.name).await? else {
@@ -204,7 +208,7 @@ async fn publish_event(
     client: &Client,
     ingestor: &Ingestor,
     gateway: &str,
-    events: i64,
+    lost_count: i64,
 ) -> Result<(), kube::Error> {
     let reporter = Reporter {
         controller: FIELD_MANAGER.to_owned(),
@@ -214,7 +218,7 @@ async fn publish_event(
         type_: EventType::Warning,
         reason: "EventsGivenUp".to_owned(),
         note: Some(format!(
-            "{events} accepted events were lost with the gateway {gateway}. They have no Observation: ask the sender to deliver them again."
+            "{lost_count} accepted events were lost with the gateway {gateway}. They have no Observation: ask the sender to deliver them again."
         )),
         action: "Abandon".to_owned(),
         secondary: None,

@@ -73,7 +73,7 @@ pub async fn run(
         (_, true) => Decision::Undo,
         _ => Decision::Approve,
     };
-    let plan = plan_to_decide(&args.remediation, &remediation, decision)?;
+    let plan_digest = plan_to_decide(&args.remediation, &remediation, decision)?;
     print_plan(&remediation, decision, streams)?;
     let decision_name = format!("{decision:?}");
     if !args.yes && !confirm(&decision_name, streams)? {
@@ -81,7 +81,7 @@ pub async fn run(
         return Ok(Exit::Failure);
     }
     let user = current_user(&client).await?;
-    let approval = json!({ "decision": decision_name, "plan": plan, "by": user });
+    let approval = json!({ "decision": decision_name, "plan": plan_digest, "by": user });
     let path = ZenAgentRemediation::url_path(&(), Some(namespace));
     let write_approval = async |approval: &Value| {
         let patch = json!({
@@ -107,17 +107,21 @@ fn plan_to_decide(
     decision: Decision,
 ) -> Result<String, Error> {
     let status = remediation.status.clone().unwrap_or_default();
-    let (name, why) = (name.to_owned(), condition_suffix(&status));
+    let (name, condition) = (name.to_owned(), condition_suffix(&status));
     let is_allowed = match decision {
         Decision::Approve | Decision::Deny => status.phase == Some(Phase::Proposed),
         Decision::Undo => matches!(status.phase, Some(Phase::Succeeded | Phase::Failed)),
     };
     match status.plan {
         Some(plan) if is_allowed => Ok(plan),
-        _ if status.phase.is_none() && why.is_empty() => Err(Error::NoPlan(name)),
+        _ if status.phase.is_none() && condition.is_empty() => Err(Error::NoPlan(name)),
         _ => {
             let phase = status.phase.map_or("not planned", Phase::as_str);
-            Err(Error::Phase { name, phase, why })
+            Err(Error::Phase {
+                name,
+                phase,
+                why: condition,
+            })
         }
     }
 }
@@ -216,7 +220,7 @@ async fn await_outcome(
             Decision::Deny => Phase::Denied,
             Decision::Undo => Phase::Undone,
         };
-        return Ok(Exit::of(status.phase == Some(expected)));
+        return Ok(Exit::from_success(status.phase == Some(expected)));
     }
     writeln!(
         streams.out,

@@ -273,8 +273,8 @@ async fn keep_renewing(
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             let (now, current_digest) = (SystemClock.instant(), ca_digest(&args.ca));
-            let is_due = now.duration_since(issued_at) >= RENEW_AFTER;
-            if !is_due && (current_digest.is_none() || current_digest == signer_digest) {
+            let is_old = now.duration_since(issued_at) >= RENEW_AFTER;
+            if !is_old && (current_digest.is_none() || current_digest == signer_digest) {
                 continue;
             }
             match issue(args, identity) {

@@ -126,7 +126,7 @@ pub async fn run(
             }
         }
     }
-    Ok(Exit::of(healthy))
+    Ok(Exit::from_success(healthy))
 }
 
 async fn run_checks(
@@ -258,13 +258,13 @@ fn check_missing_gateways(missing: &[Missing]) -> Vec<Finding> {
     if missing.is_empty() {
         return vec![Finding::passed("no events wait in missing gateways")];
     }
-    let problem = |missing: &Missing| {
+    let to_finding = |missing: &Missing| {
         let (gateway, since, events) = (&missing.gateway, &missing.since, missing.events);
         Finding::failed(format!(
             "gateway {gateway} hasn't responded since {since}, and {events} accepted events wait on its volume: bring it back, or give them up (zen-fabric abandon {gateway})"
         ))
     };
-    missing.iter().map(problem).collect()
+    missing.iter().map(to_finding).collect()
 }
 
 /// Returns a finding for each unusable limit in the annotations of Namespaces; none if these may not be listed.
@@ -274,7 +274,7 @@ async fn check_namespace_annotations(client: &kube::Client) -> Vec<Finding> {
     let mut findings = Vec::new();
     for namespace in namespaces.map(|list| list.items).unwrap_or_default() {
         let name = namespace.name_any();
-        for complaint in tenant::complaints(namespace.annotations()) {
+        for complaint in tenant::invalid_annotations(namespace.annotations()) {
             findings.push(Finding::failed(format!(
                 "gateways ignore an annotation of namespace {name}, and use their flags: {complaint}"
             )));

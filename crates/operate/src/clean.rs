@@ -155,10 +155,10 @@ impl Selection {
     async fn list_page(
         &self,
         observations: &Observations,
-        token: Option<&str>,
+        continue_token: Option<&str>,
     ) -> Result<(Vec<Aging>, Option<String>), ApiFailure> {
         let (namespace, query) = (self.namespace.as_deref(), self.query());
-        let page = observations.selected(namespace, &query, PAGE_SIZE, token);
+        let page = observations.selected(namespace, &query, PAGE_SIZE, continue_token);
         let mut page = page.await?;
         let now = page.date().unwrap_or_else(|| SystemClock.now());
         page.items.retain(|object| self.selects(object, now));
@@ -170,7 +170,7 @@ impl Selection {
     /// duplicate of its event would create it again.
     fn selects(&self, object: &Aging, now: Millis) -> bool {
         let created = object.metadata.creation_timestamp.as_ref();
-        let age = created.map_or(0, |at| now.0.saturating_sub(at.0.as_millisecond()));
+        let age = created.map_or(0, |time| now.0.saturating_sub(time.0.as_millisecond()));
         u128::try_from(age).is_ok_and(|age| age >= self.older_than.as_millis())
             && !window_is_open(object, now)
     }
@@ -181,10 +181,10 @@ impl Selection {
         observations: &Observations,
     ) -> Result<BTreeMap<String, NamespaceMatches>, Failure> {
         let mut by_namespace: BTreeMap<String, NamespaceMatches> = BTreeMap::new();
-        let mut next = None;
+        let mut next_page = None;
         loop {
             let selected;
-            (selected, next) = self.list_page(observations, next.as_deref()).await?;
+            (selected, next_page) = self.list_page(observations, next_page.as_deref()).await?;
             for Aging { metadata, .. } in selected {
                 let namespace = metadata.namespace.unwrap_or_default();
                 let matches = by_namespace.entry(namespace).or_default();
@@ -193,7 +193,7 @@ impl Selection {
                     matches.first_names.extend(metadata.name);
                 }
             }
-            if next.is_none() {
+            if next_page.is_none() {
                 return Ok(by_namespace);
             }
         }
@@ -205,8 +205,8 @@ impl Selection {
         observations: &Observations,
         streams: &mut Streams<'_>,
     ) -> Result<u64, Failure> {
-        let mut pace = tokio::time::interval(DELETE_PAUSE);
-        pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticker = tokio::time::interval(DELETE_PAUSE);
+        ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut removed, mut reported_at, mut next) = (0, SystemClock.instant(), None);
         loop {
             let selected;
@@ -219,7 +219,7 @@ impl Selection {
                 page => page?,
             };
             for object in &selected {
-                removed += u64::from(remove_one(observations, object, &mut pace).await?);
+                removed += u64::from(remove_one(observations, object, &mut ticker).await?);
                 let now = SystemClock.instant();
                 if now.saturating_duration_since(reported_at) >= PROGRESS_INTERVAL {
                     reported_at = now;
@@ -237,13 +237,13 @@ impl Selection {
 async fn remove_one(
     observations: &Observations,
     object: &Aging,
-    pace: &mut Interval,
+    ticker: &mut Interval,
 ) -> Result<bool, Failure> {
     let meta = &object.metadata;
     let (Some(namespace), Some(name), Some(uid)) = (&meta.namespace, &meta.name, &meta.uid) else {
         return Ok(false);
     };
-    pace.tick().await;
+    ticker.tick().await;
     match observations.delete(namespace, name, uid).await {
         Ok(()) => Ok(true),
         Err(failure) if matches!(failure.cause.code(), Some(404 | 409)) => Ok(false),

@@ -208,7 +208,7 @@ pub async fn run(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let outcome = drill(args, environment, streams).await;
-    outcome.map_err(|failure| failure.exiting(Exit::Usage))
+    outcome.map_err(|failure| failure.with_exit(Exit::Usage))
 }
 
 /// Checks that the fleet is healthy, evicts a Pod or drains the region while test events are sent, and prints the
@@ -255,7 +255,7 @@ async fn drill(
         return Ok(Exit::Success);
     };
     print_report(args, &report, streams)?;
-    Ok(Exit::of(report.passed))
+    Ok(Exit::from_success(report.passed))
 }
 
 /// Prints the report, and with `--report` also writes it into that folder.
@@ -339,7 +339,7 @@ impl Drill<'_> {
         fixtures: &[Fixture],
         timeline: &Timeline,
         findings: Vec<Finding>,
-        what: String,
+        description: String,
     ) -> Result<Report, Failure> {
         let (args, names, limits) = (self.args, &self.fleet_client.names, self.limits());
         let max_wait = limits.max_wait.unwrap_or(args.timeout);
@@ -350,7 +350,7 @@ impl Drill<'_> {
             version: report::VERSION,
             passed: verdict.passed(),
             kind: args.kind.as_str().to_owned(),
-            what,
+            what: description,
             fleet: format!("{}/{}", names.namespace, names.release),
             endpoint: traffic.url(),
             per_second: args.rate,
@@ -365,11 +365,11 @@ impl Drill<'_> {
         let args = self.args;
         // With `--accept-outage` there are no default limits: only those of flags apply.
         let is_strict = !args.accept_outage;
-        let default = |seconds| is_strict.then_some(Duration::from_secs(seconds));
+        let default_secs = |seconds| is_strict.then_some(Duration::from_secs(seconds));
         Limits {
             max_refused: args.max_refused.or_else(|| is_strict.then_some(0)),
-            max_gap: args.max_gap.or_else(|| default(5)),
-            max_wait: args.max_wait.or_else(|| default(30)),
+            max_gap: args.max_gap.or_else(|| default_secs(5)),
+            max_wait: args.max_wait.or_else(|| default_secs(30)),
         }
     }
 }
@@ -396,7 +396,7 @@ async fn clean_up(
 ) -> Result<(), Failure> {
     let warning = "the drill couldn't remove all of its objects; the next drill removes them";
     let removed = tokio::select! {
-        removed = tokio::time::timeout(CLEANUP_TIMEOUT, fixture.remove()) => removed.ok(),
+        removed = tokio::time::timeout(CLEANUP_TIMEOUT, fixture.remove_if_ours()) => removed.ok(),
         _ = signals.next() => None,
     };
     match removed {

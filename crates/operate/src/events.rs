@@ -81,32 +81,34 @@ async fn list(
     json: bool,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let mut letters = Vec::new();
-    let mut after = None;
-    while letters.len() < limit {
-        let Page { items, next } = client.list(after.as_deref(), limit - letters.len()).await?;
-        after = next.filter(|_| !items.is_empty());
-        letters.extend(items);
-        if after.is_none() {
+    let mut dead_letters = Vec::new();
+    let mut cursor = None;
+    while dead_letters.len() < limit {
+        let Page { items, next } = client
+            .list(cursor.as_deref(), limit - dead_letters.len())
+            .await?;
+        cursor = next.filter(|_| !items.is_empty());
+        dead_letters.extend(items);
+        if cursor.is_none() {
             break;
         }
     }
     if json {
-        for letter in &letters {
+        for letter in &dead_letters {
             writeln!(streams.out, "{}", serde_json::to_string(letter)?)?;
         }
-    } else if !letters.is_empty() {
-        write!(streams.out, "{}", table(&letters))?;
+    } else if !dead_letters.is_empty() {
+        write!(streams.out, "{}", table(&dead_letters))?;
     } else if limit > 0 {
         writeln!(streams.out, "No dead letters.")?;
     }
     Ok(Exit::Success)
 }
 
-fn table(letters: &[Summary]) -> String {
+fn table(dead_letters: &[Summary]) -> String {
     let head = ["ID", "INGESTOR", "REASON", "REPLAYED", "AT", "MESSAGE"];
     let mut rows = vec![head.map(str::to_owned)];
-    rows.extend(letters.iter().map(|letter| {
+    rows.extend(dead_letters.iter().map(|letter| {
         let ingestor = &letter.ingestor;
         [
             letter.id.clone(),
@@ -159,9 +161,9 @@ const REPLAY_PAGE: usize = 500;
 /// Replays every dead letter that wasn't replayed before, page by page.
 async fn replay_all(client: &Client, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let mut exit = Exit::Success;
-    let mut after: Option<String> = None;
+    let mut cursor: Option<String> = None;
     loop {
-        let Page { items, next } = client.list(after.as_deref(), REPLAY_PAGE).await?;
+        let Page { items, next } = client.list(cursor.as_deref(), REPLAY_PAGE).await?;
         let pending = items.into_iter().filter(|letter| !letter.replayed);
         let ids: Vec<String> = pending.map(|letter| letter.id).collect();
         let force = false;
@@ -169,7 +171,7 @@ async fn replay_all(client: &Client, streams: &mut Streams<'_>) -> Result<Exit, 
             exit = Exit::Failure;
         }
         match next {
-            Some(next) => after = Some(next),
+            Some(next) => cursor = Some(next),
             None => return Ok(exit),
         }
     }

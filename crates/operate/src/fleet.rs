@@ -77,13 +77,13 @@ pub(crate) struct Fleet {
 
 impl Fleet {
     /// Returns the input from which the leader would assign the buckets.
-    pub(super) fn wanted(&self) -> Wanted {
+    pub(super) fn assignment_input(&self) -> Wanted {
         let loads = self.loads.clone().unwrap_or_default();
-        explain::wanted(&self.outlook(), loads, &builds(&self.leases))
+        explain::wanted(&self.projected_map(), loads, &builds(&self.leases))
     }
 
     /// Returns the ShardMap as the leader will soon write it: with replicas that have just started, and new states.
-    pub(super) fn outlook(&self) -> ShardMapSpec {
+    pub(super) fn projected_map(&self) -> ShardMapSpec {
         outlook(&self.map, &self.leases)
     }
 
@@ -122,7 +122,7 @@ impl FleetClient {
     pub(crate) async fn connect(
         kubeconfig: Option<&Path>,
         namespace: Option<&str>,
-        release: Option<&str>,
+        fleet_name: Option<&str>,
         environment: &Environment,
     ) -> Result<Self, Error> {
         let client = connection::connect(kubeconfig, environment).await?;
@@ -133,7 +133,7 @@ impl FleetClient {
         };
         let names = FleetNames {
             namespace: setting(namespace, "ZEN_FABRIC_NAMESPACE", &fleet.namespace)?.into(),
-            release: setting(release, "ZEN_FABRIC_FLEET", &fleet.name)?.into(),
+            release: setting(fleet_name, "ZEN_FABRIC_FLEET", &fleet.name)?.into(),
             owned: false,
         };
         Ok(Self { client, names })
@@ -163,12 +163,12 @@ impl FleetClient {
         };
         let leases = member_leases(client, names).await;
         let leases = leases.inspect_err(|failure| note("the cores' Leases", failure));
-        let uid = |object: &Value| {
+        let parse_uid = |object: &Value| {
             Some(IngestorUid(
                 object.pointer("/metadata/uid")?.as_str()?.into(),
             ))
         };
-        let uids = list_ingestors(client, uid).await;
+        let uids = list_ingestors(client, parse_uid).await;
         let uids = uids.inspect_err(|failure| note("Ingestors", failure));
         Ok(Fleet {
             map,

@@ -60,7 +60,7 @@ pub(super) struct DrainMarker<'a> {
 
 impl DrainMarker<'_> {
     fn name(&self) -> String {
-        region::mark(&self.fleet.names.release)
+        region::drain_config_map_name(&self.fleet.names.release)
     }
 
     fn collection_path(&self) -> String {

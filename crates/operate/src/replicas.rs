@@ -67,7 +67,7 @@ pub(super) enum Error {
 pub(super) struct Replica {
     url: String,
     /// Data directory that holds the core's admin token.
-    dir: PathBuf,
+    data_dir: PathBuf,
     http: client::Client,
 }
 
@@ -158,7 +158,7 @@ impl Replica {
     fn new(url: &str, dir: &Path) -> Result<Self, Failure> {
         Ok(Self {
             url: url.trim_end_matches('/').to_owned(),
-            dir: dir.to_owned(),
+            data_dir: dir.to_owned(),
             http: client::Client::new(None)?,
         })
     }
@@ -166,7 +166,7 @@ impl Replica {
     /// Returns the fleet's status as this core sees it; with the names of Ingestors only if the request has the admin
     /// token. The token in the data directory is sent only to the URL that is stored beside it.
     pub(super) async fn status(&self) -> Result<Status, Error> {
-        let token = Token::read(&self.dir).ok();
+        let token = Token::read(&self.data_dir).ok();
         let token = token.filter(|(_, url)| *url == self.url);
         let bearer = token.map(|(token, _)| token.bearer());
         let body = self.request(Method::GET, "/fleet", bearer).await?;
@@ -175,7 +175,7 @@ impl Replica {
 
     /// Sends a `POST` request for `path` to the core, with its admin token.
     pub(super) async fn post(&self, path: &str) -> Result<(), Error> {
-        let (token, _) = Token::read(&self.dir)?;
+        let (token, _) = Token::read(&self.data_dir)?;
         self.request(Method::POST, path, Some(token.bearer()))
             .await?;
         Ok(())

@@ -111,10 +111,10 @@ pub async fn run(
         Command::Show => print::show(&fleet, args.output, streams)?,
         Command::Explain { key } => {
             let lookup = fleet::find_bucket(key, cluster.as_ref()).await?;
-            let wanted = fleet.wanted();
-            let placement = assign(&wanted).remove(&lookup.bucket);
+            let input = fleet.assignment_input();
+            let placement = assign(&input).remove(&lookup.bucket);
             let standby = placement.and_then(|placement| placement.standby);
-            let mut explained = explain(&fleet.outlook(), &wanted, lookup.bucket, standby);
+            let mut explained = explain(&fleet.projected_map(), &input, lookup.bucket, standby);
             if fleet.loads.is_none() {
                 explained = explained.without_loads();
             }
@@ -131,14 +131,14 @@ pub async fn run(
                 (None, Some(zone)) => FleetChange::ZoneDown(zone.into()),
                 (None, None) => FleetChange::Add(add.unwrap_or(1)),
             };
-            let diff = preview::preview(&fleet.wanted(), &change)?;
+            let diff = preview::preview(&fleet.assignment_input(), &change)?;
             print::diff(&fleet, &diff, args.output, streams)?;
         }
         Command::Diff { old, .. } => {
             let current = fleet.current_owners();
             let (before, after) = match old {
                 Some(old) => (fleet::read_file(old, streams)?.current_owners(), current),
-                None => (current, preview::owners(&assign(&fleet.wanted()))),
+                None => (current, preview::owners(&assign(&fleet.assignment_input()))),
             };
             let diff = preview::diff(&before, &after, &fleet.loads.clone().unwrap_or_default());
             print::diff(&fleet, &diff, args.output, streams)?;

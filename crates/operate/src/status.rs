@@ -118,7 +118,7 @@ fn print_fleet(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
     let unlisted = sources.count.saturating_sub(sources.first.len());
     if !sources.first.is_empty() {
         let head = ["SOURCE", "SEEN", "BEHIND SINCE", "MAY HAVE MISSED"];
-        let rows = sources.first.iter().map(follower_row);
+        let rows = sources.first.iter().map(source_row);
         write!(out, "\n{}", table(head, rows))?;
         if unlisted > 0 {
             writeln!(out, "and {unlisted} more: `kubectl get ingestors -A`")?;
@@ -130,12 +130,12 @@ fn print_fleet(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
 }
 
 /// Returns the table row of an Ingestor that follows objects or logs of the cluster.
-fn follower_row(follower: &Follower) -> [String; 4] {
-    let last_gap = follower.last_gap.as_ref();
+fn source_row(source: &Follower) -> [String; 4] {
+    let last_gap = source.last_gap.as_ref();
     [
-        format!("{}/{}", follower.namespace, follower.ingestor),
-        follower.seen.to_string(),
-        or_dash(follower.behind_since.as_ref()),
+        format!("{}/{}", source.namespace, source.ingestor),
+        source.seen.to_string(),
+        or_dash(source.behind_since.as_ref()),
         or_dash(last_gap.map(|gap| format!("{:?} until {}", gap.missed, gap.until))),
     ]
 }

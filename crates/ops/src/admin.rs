@@ -146,11 +146,11 @@ async fn forward_if_attached(State(late): State<Late>, request: Request<Body>) -
 pub fn probes(probes: Probes) -> Router {
     let scrapes = Arc::new(Semaphore::new(MAX_CONCURRENT_SCRAPES));
     let metrics = move |state| metrics_text(state, Arc::clone(&scrapes));
-    let known_hosts_only = middleware::from_fn(token::to_known_host);
+    let rebinding_guard = middleware::from_fn(token::refuse_dns_rebinding);
     Router::new()
         .route("/livez", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz))
-        .route("/metrics", get(metrics).layer(known_hosts_only))
+        .route("/metrics", get(metrics).layer(rebinding_guard))
         .with_state(probes)
 }
 
@@ -221,7 +221,7 @@ async fn accept_connections(listener: TcpListener, router: Router, tasks: Tasks)
         };
         match accepted {
             Ok((stream, peer)) => {
-                let tracked = connections.open();
+                let tracked = connections.register();
                 let connection =
                     serve_connection(stream, peer, router.clone(), tracked, stop.clone());
                 tasks.spawn_contained("admin-connection", connection);
@@ -243,14 +243,14 @@ async fn serve_connection(
     tracked: Arc<Connection>,
     stop: CancellationToken,
 ) {
-    let requests = Arc::clone(&tracked);
+    let for_requests = Arc::clone(&tracked);
     let service = hyper::service::service_fn(move |mut request: Request<hyper::body::Incoming>| {
         request.extensions_mut().insert(ConnectInfo(peer));
         let answer = router.clone().oneshot(request.map(Body::new));
         // While a request is being answered, idle connections are evicted before this one.
-        let busy = requests.is_busy();
+        let busy_guard = for_requests.mark_busy();
         async move {
-            let _busy = busy;
+            let _busy = busy_guard;
             let answer = tokio::time::timeout(REQUEST_TIMEOUT, answer).await;
             answer.unwrap_or_else(|_elapsed| Ok(StatusCode::SERVICE_UNAVAILABLE.into_response()))
         }
@@ -263,7 +263,7 @@ async fn serve_connection(
     let mut connection = std::pin::pin!(connection);
     let outcome = tokio::select! {
         outcome = connection.as_mut() => outcome,
-        () = tracked.eviction() => return,
+        () = tracked.evicted() => return,
         () = stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
             connection.await

@@ -36,7 +36,7 @@ pub struct FleetClock {
     local: Arc<dyn Clock>,
     started_at: Instant,
     /// The API server's Unix time at `started_at`; [`UNSET`] until it is known.
-    start_millis: AtomicI64,
+    start_unix_millis: AtomicI64,
 }
 
 const UNSET: i64 = i64::MIN;
@@ -65,18 +65,19 @@ impl FleetClock {
         Self {
             started_at: local.instant(),
             local,
-            start_millis: AtomicI64::new(UNSET),
+            start_unix_millis: AtomicI64::new(UNSET),
         }
     }
 
     /// Sets this clock to the API server's time, given by how many milliseconds the machine's clock is ahead of it. A
     /// skew of up to [`TOLERATED`] is ignored: the machine's time is more exact, because it isn't rounded to seconds.
-    pub fn set(&self, ahead: i64) {
-        let is_skewed = ahead.saturating_abs() > TOLERATED;
-        let correction = if is_skewed { ahead } else { 0 };
+    pub fn set(&self, skew_millis: i64) {
+        let is_skewed = skew_millis.saturating_abs() > TOLERATED;
+        let correction = if is_skewed { skew_millis } else { 0 };
         let now = self.local.now().0.saturating_sub(correction);
         let start_millis = now.saturating_sub(self.elapsed_millis());
-        self.start_millis.store(start_millis, Ordering::Relaxed);
+        self.start_unix_millis
+            .store(start_millis, Ordering::Relaxed);
     }
 
     fn elapsed_millis(&self) -> i64 {
@@ -92,7 +93,7 @@ impl Clock for FleetClock {
     /// Returns the machine's time until the first [`FleetClock::set`]. After it, returns the corrected Unix time of
     /// the start plus the monotonic time since then.
     fn now(&self) -> Millis {
-        match self.start_millis.load(Ordering::Relaxed) {
+        match self.start_unix_millis.load(Ordering::Relaxed) {
             UNSET => self.local.now(),
             start_millis => Millis(start_millis.saturating_add(self.elapsed_millis())),
         }

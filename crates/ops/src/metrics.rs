@@ -66,11 +66,11 @@ impl Registrar<'_> {
 /// Creates a registry with the process's own metrics.
 pub fn registry() -> prometheus::Result<Registry> {
     let registry = Registry::new_custom(Some(NAMESPACE.to_owned()), None)?;
-    let add = Registrar(&registry);
+    let registrar = Registrar(&registry);
     let options = Opts::new("build_info", "The version of this binary; always 1");
-    let build = add.put(GaugeVec::new(options, &["version"])?)?;
+    let build_info = registrar.put(GaugeVec::new(options, &["version"])?)?;
     let version = env!("CARGO_PKG_VERSION");
-    build.with_label_values(&[version]).set(1.0);
+    build_info.with_label_values(&[version]).set(1.0);
     registry.register(Box::new(process::Process::new()?))?;
     Ok(registry)
 }
@@ -87,9 +87,9 @@ pub fn text(registry: &Registry) -> prometheus::Result<Vec<u8>> {
 
 /// The metrics of another registry without those that name Ingestors or Destinations.
 #[derive(Debug)]
-struct Nameless(Registry);
+struct WithoutNames(Registry);
 
-impl Collector for Nameless {
+impl Collector for WithoutNames {
     fn desc(&self) -> Vec<&Desc> {
         Vec::new()
     }
@@ -109,7 +109,7 @@ impl Collector for Nameless {
 /// know which there are.
 pub fn nameless(registry: Registry) -> prometheus::Result<Registry> {
     let view = Registry::new();
-    view.register(Box::new(Nameless(registry)))?;
+    view.register(Box::new(WithoutNames(registry)))?;
     Ok(view)
 }
 

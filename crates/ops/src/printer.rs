@@ -23,13 +23,13 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Writes texts to the process's output in order, on a thread of its own.
 #[derive(Debug)]
 pub struct Printer {
-    queue: SyncSender<Text>,
+    queue: SyncSender<QueuedText>,
     /// True if the last text was dropped. Only the first of several drops in a row is logged.
     was_full: AtomicBool,
 }
 
 #[derive(Debug)]
-struct Text {
+struct QueuedText {
     text: String,
     result_sender: Option<oneshot::Sender<io::Result<()>>>,
 }
@@ -40,7 +40,7 @@ impl Printer {
         let (queue, texts) = sync_channel(QUEUE_CAPACITY);
         std::thread::Builder::new()
             .name("printer".to_owned())
-            .spawn(move || write_all(&texts, out))?;
+            .spawn(move || write_queued(&texts, out))?;
         Ok(Self {
             queue,
             was_full: AtomicBool::new(false),
@@ -49,7 +49,7 @@ impl Printer {
 
     /// Queues a line for the process's output, without waiting until it is written.
     pub fn line(&self, line: &str) {
-        self.enqueue(Text {
+        self.enqueue(QueuedText {
             text: format!("{line}\n"),
             result_sender: None,
         });
@@ -59,7 +59,7 @@ impl Printer {
     pub async fn tell(&self, text: String) -> io::Result<()> {
         let (result_sender, result) = oneshot::channel();
         let result_sender = Some(result_sender);
-        self.enqueue(Text {
+        self.enqueue(QueuedText {
             text,
             result_sender,
         });
@@ -71,7 +71,7 @@ impl Printer {
     }
 
     /// Queues a text for the writer thread, or drops it if the queue is full. Warns once for each run of drops.
-    fn enqueue(&self, text: Text) {
+    fn enqueue(&self, text: QueuedText) {
         let is_full = self.queue.try_send(text).is_err();
         let was_full = self.was_full.swap(is_full, Ordering::Relaxed);
         if is_full && !was_full {
@@ -82,9 +82,9 @@ impl Printer {
 
 /// Writes queued texts to `out` until the [`Printer`] is dropped. Each result goes to the caller that waits for it.
 /// Of the errors for which nobody waits, only the first is logged.
-fn write_all(texts: &Receiver<Text>, mut out: Box<dyn Write + Send>) {
+fn write_queued(texts: &Receiver<QueuedText>, mut out: Box<dyn Write + Send>) {
     let mut has_warned = false;
-    for Text {
+    for QueuedText {
         text,
         result_sender,
     } in texts

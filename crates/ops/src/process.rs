@@ -21,9 +21,13 @@ pub fn forbid_core_dumps() -> io::Result<()> {
 
 /// Lowers the priority of the calling thread and of the threads that it starts. When CPU is scarce, each of them
 /// gets a tenth of what a normal thread gets.
-pub fn step_back() -> io::Result<()> {
+pub fn lower_thread_priority() -> io::Result<()> {
     // On other systems `nice` would affect the whole process.
     #[cfg(target_os = "linux")]
     rustix::process::nice(10)?;
     Ok(())
 }
+
+/// Name of [`lower_thread_priority`] in earlier releases.
+#[doc(hidden)]
+pub use lower_thread_priority as step_back;

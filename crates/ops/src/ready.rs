@@ -63,16 +63,16 @@ impl Readiness {
 impl Gate {
     /// Marks this readiness check as passing.
     pub fn open(&self) {
-        self.set(None);
+        self.set_failure(None);
     }
 
     /// Marks this readiness check as failing. `/readyz` shows the reason.
     pub fn shut(&self, reason: impl Into<String>) {
-        self.set(Some(reason.into()));
+        self.set_failure(Some(reason.into()));
     }
 
     /// Stores why this readiness check fails, or `None` if it passes.
-    fn set(&self, reason: Option<String>) {
+    fn set_failure(&self, reason: Option<String>) {
         self.readiness.gates.lock().insert(self.name, reason);
     }
 }

@@ -73,18 +73,18 @@ pub struct Entry {
 #[derive(Debug)]
 pub struct Recent {
     max_bytes: usize,
-    memory: Mutex<Memory>,
+    store: Mutex<EventStore>,
 }
 
 #[derive(Debug, Default)]
-struct Memory {
+struct EventStore {
     used_bytes: usize,
     last_id: u64,
     entries: BTreeMap<u64, Entry>,
     by_ingestor: HashMap<IngestorUid, IngestorEvents>,
     /// Unix time of the second in which `copies` were made.
-    second: i64,
-    copies: u32,
+    current_second: i64,
+    copies_this_second: u32,
 }
 
 /// The recent events of one Ingestor, oldest first.
@@ -103,9 +103,9 @@ impl Recent {
         let last_id = u64::try_from(now.0).unwrap_or_default() * 1_000;
         Self {
             max_bytes: usize::try_from(max_bytes).unwrap_or(usize::MAX),
-            memory: Mutex::new(Memory {
+            store: Mutex::new(EventStore {
                 last_id,
-                ..Memory::default()
+                ..EventStore::default()
             }),
         }
     }
@@ -120,7 +120,7 @@ impl Recent {
     /// whether the copy has the payload.
     #[must_use]
     pub fn copy(&self, event: &Event) -> Option<(Event, bool)> {
-        if !self.is_on() || !self.memory.lock().within_copy_budget(event) {
+        if !self.is_on() || !self.store.lock().take_copy_budget(event) {
             return None;
         }
         let has_payload = event.body.len() <= MAX_PAYLOAD_BYTES;
@@ -139,14 +139,14 @@ impl Recent {
 
     /// Stores a recent event for the web page, once it is durable in the journal.
     pub fn keep(&self, recent: RecentEvent) {
-        self.memory.lock().insert(recent, self.max_bytes);
+        self.store.lock().insert(recent, self.max_bytes);
     }
 
     /// Returns the newest events of an Ingestor, newest first. With an empty name, returns those of all Ingestors.
     #[must_use]
     pub fn newest(&self, ingestor: &str, limit: usize) -> Vec<Entry> {
-        let memory = self.memory.lock();
-        let entries = memory.entries.values().rev();
+        let store = self.store.lock();
+        let entries = store.entries.values().rev();
         let matching =
             entries.filter(|entry| ingestor.is_empty() || *entry.kept.ingestor == *ingestor);
         matching.take(limit).cloned().collect()
@@ -154,30 +154,30 @@ impl Recent {
 
     #[must_use]
     pub fn get(&self, id: u64) -> Option<Entry> {
-        self.memory.lock().entries.get(&id).cloned()
+        self.store.lock().entries.get(&id).cloned()
     }
 
     /// Stores the row that the web page shows for an event. `is_final` says that the row can't change any more.
-    pub fn show(&self, id: u64, row: Row, is_final: bool) {
-        if let Some(entry) = self.memory.lock().entries.get_mut(&id) {
+    pub fn cache_row(&self, id: u64, row: Row, is_final: bool) {
+        if let Some(entry) = self.store.lock().entries.get_mut(&id) {
             entry.row = Some((row, is_final));
         }
     }
 }
 
-impl Memory {
+impl EventStore {
     /// Counts an event against the limit of copies per second, and returns whether it may be copied for the web page.
     /// An Ingestor's first event of each second always may.
-    fn within_copy_budget(&mut self, event: &Event) -> bool {
+    fn take_copy_budget(&mut self, event: &Event) -> bool {
         let second = event.accepted_at.0.div_euclid(1_000);
         let events = self.by_ingestor.get(&event.ingestor);
-        let is_first = events.is_none_or(|events| events.newest_second != second);
-        if self.second != second {
-            self.second = second;
-            self.copies = 0;
+        let is_first_this_second = events.is_none_or(|events| events.newest_second != second);
+        if self.current_second != second {
+            self.current_second = second;
+            self.copies_this_second = 0;
         }
-        self.copies += 1;
-        is_first || self.copies <= MAX_COPIES_PER_SECOND
+        self.copies_this_second += 1;
+        is_first_this_second || self.copies_this_second <= MAX_COPIES_PER_SECOND
     }
 
     /// Stores an event, and first evicts old ones to stay within the limit per Ingestor and within `max_bytes`.
@@ -238,5 +238,13 @@ impl RecentEvent {
             .map(|(name, value)| name.len() + value.len() + 32)
             .sum();
         event.body.len() + event.query.len() + headers + 512
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Recent {
+    pub fn show(&self, id: u64, row: Row, is_final: bool) {
+        self.cache_row(id, row, is_final);
     }
 }

@@ -67,10 +67,10 @@ pub struct Budget {
 impl Budget {
     /// Creates the time budget for a shutdown that must be over within the grace period, which begins now.
     #[must_use]
-    pub fn of(grace: Duration, clock: Arc<dyn Clock>) -> Self {
+    pub fn of(grace_period: Duration, clock: Arc<dyn Clock>) -> Self {
         let now = clock.instant();
         // A grace period that overflows `Instant` counts as unlimited.
-        let deadline = now.checked_add(grace);
+        let deadline = now.checked_add(grace_period);
         Self {
             deadline: deadline.unwrap_or_else(|| now + FOR_EVER),
             clock,
@@ -152,7 +152,7 @@ impl Draining {
     /// it stops. After SIGTERM it should, because a supervisor such as the kubelet sends this signal and then
     /// waits. After Ctrl-C, or if one of its parts has failed, it shouldn't.
     #[must_use]
-    pub fn leaves_time(&self) -> bool {
+    pub fn needs_shutdown_delay(&self) -> bool {
         self.signals.got_sigterm && self.signals.sigint_count == 0
     }
 
@@ -177,6 +177,14 @@ impl Draining {
     }
 }
 
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Draining {
+    pub fn leaves_time(&self) -> bool {
+        self.needs_shutdown_delay()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::future::{pending, ready};
@@ -197,9 +205,20 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_supervisor_leaves_time() {
-        assert!(first(signals(vec![Signal::Terminate])).await.leaves_time());
-        assert!(!first(signals(vec![Signal::Interrupt])).await.leaves_time());
-        assert!(!signals(Vec::new()).stop().leaves_time(), "a part is gone");
+        assert!(
+            first(signals(vec![Signal::Terminate]))
+                .await
+                .needs_shutdown_delay()
+        );
+        assert!(
+            !first(signals(vec![Signal::Interrupt]))
+                .await
+                .needs_shutdown_delay()
+        );
+        assert!(
+            !signals(Vec::new()).stop().needs_shutdown_delay(),
+            "a part is gone"
+        );
     }
 
     #[tokio::test(start_paused = true)]

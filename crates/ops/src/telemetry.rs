@@ -51,7 +51,7 @@ const MODULE_TO_CRATE: [(&str, &str); 5] = [
 ];
 
 /// Crates whose log lines a filter also selects if it names the module or crate that offers their work.
-const CRATE_TO_PART: [(&str, &str); 5] = [
+const CRATE_TO_HELPER: [(&str, &str); 5] = [
     ("zen_fabric_engine", "zen_fabric_controllers"),
     ("zen_fabric_gateway::send", "zen_fabric_outbound"),
     ("zen_fabric_gateway=", "zen_fabric_outbound="),
@@ -60,7 +60,7 @@ const CRATE_TO_PART: [(&str, &str); 5] = [
 ];
 
 /// The receiver of the process's spans and log events, which writes or sends them.
-type Sink = Box<dyn Subscriber + Send + Sync>;
+type BoxedSubscriber = Box<dyn Subscriber + Send + Sync>;
 
 /// Time limit for sending one batch of spans to the trace collector.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -109,7 +109,7 @@ impl Telemetry {
     }
 
     /// Builds the tracing subscriber, which writes logs to `writer` and exports traces if a collector is configured.
-    fn build<W>(config: &config::Telemetry, writer: W) -> Result<(Sink, Self), Error>
+    fn build<W>(config: &config::Telemetry, writer: W) -> Result<(BoxedSubscriber, Self), Error>
     where
         W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
     {
@@ -118,14 +118,14 @@ impl Telemetry {
         let rename = |filter: String, (from, to): &(&str, &str)| filter.replace(from, to);
         let by_module = &config.log_filter;
         let by_crate = MODULE_TO_CRATE.iter().fold(by_module.clone(), rename);
-        let by_part = CRATE_TO_PART.iter().fold(by_crate.clone(), rename);
+        let by_helper = CRATE_TO_HELPER.iter().fold(by_crate.clone(), rename);
         let filter = EnvFilter::builder()
             .parse(format!(
-                "{NOISY_TARGET}=off,{by_module},{by_crate},{by_part},{TRACES}=off"
+                "{NOISY_TARGET}=off,{by_module},{by_crate},{by_helper},{TRACES}=off"
             ))
             .map_err(Error::Filter)?;
         let provider = tracer_provider(config)?;
-        let subscriber: Sink = match &provider {
+        let subscriber: BoxedSubscriber = match &provider {
             // Without traces the filter is global, so disabled spans are never created. A per-layer filter would only
             // hide them from its layer.
             None => {

@@ -55,7 +55,7 @@ impl Threads {
 
     /// Polls `future` in the caller's task, but in this runtime's context. So the sockets and tasks that the future
     /// creates belong to this runtime.
-    pub async fn make<F: Future>(&self, future: F) -> F::Output {
+    pub async fn run_in_context<F: Future>(&self, future: F) -> F::Output {
         TokioContext::new(future, self.handle.clone()).await
     }
 }
@@ -66,6 +66,14 @@ impl Drop for Threads {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Threads {
+    pub async fn make<F: Future>(&self, future: F) -> F::Output {
+        self.run_in_context(future).await
     }
 }
 
@@ -90,7 +98,9 @@ mod tests {
         });
         assert_eq!(begun.await.unwrap().as_deref(), Some("busy"));
         tokio::time::sleep(Duration::from_millis(1)).await;
-        let made = threads.make(async { Handle::current().id() }).await;
+        let made = threads
+            .run_in_context(async { Handle::current().id() })
+            .await;
         assert_ne!(made, Handle::current().id());
         drop(threads);
         drop(end);

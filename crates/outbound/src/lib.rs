@@ -41,7 +41,7 @@ use journal::outgoing::{Answer, NotSent, Sender, Sending};
 use ops::kube::{call, date};
 
 /// Limits for a receiver's response. Slack answers within a second.
-const BOUNDS: Bounds = Bounds {
+const RESPONSE_LIMITS: Bounds = Bounds {
     bytes: 8 * 1_024,
     time: Duration::from_secs(15),
 };
@@ -60,7 +60,7 @@ const FORGET_AFTER: Duration = Duration::from_mins(20);
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
 
 /// Networks of private addresses. A Namespace's annotation can allow receivers in them.
-const PRIVATE: [IpNet; 5] = [
+const PRIVATE_NETWORKS: [IpNet; 5] = [
     v4(Ipv4Addr::new(10, 0, 0, 0), 8),
     v4(Ipv4Addr::new(172, 16, 0, 0), 12),
     v4(Ipv4Addr::new(192, 168, 0, 0), 16),
@@ -149,7 +149,7 @@ impl Outbound {
             client,
             clock,
             tasks,
-            guard: Guard::with_places(options, MAX_REQUESTS),
+            guard: Guard::with_max_requests(options, MAX_REQUESTS),
             region,
             allowed_networks,
             rate_limit: Mutex::default(),
@@ -158,7 +158,7 @@ impl Outbound {
         let (sweeper, stop) = (Arc::clone(&inner), inner.tasks.token());
         inner.tasks.spawn("gateway-receivers", async move {
             while stop.run_until_cancelled(sleep(SWEEP_EVERY)).await.is_some() {
-                sweeper.sweep();
+                sweeper.forget_idle();
             }
         });
         Self(inner)
@@ -178,7 +178,7 @@ impl Inner {
     }
 
     /// Closes idle connections, and forgets the Destinations and namespaces that send no more.
-    fn sweep(&self) {
+    fn forget_idle(&self) {
         let now = self.clock.instant();
         self.rate_limit.lock().forget_idle(now);
         self.receivers.lock().retain(|_, (used_at, receiver)| {
@@ -217,10 +217,10 @@ impl Inner {
         };
         let mut digest = Digest {
             shown: parse_items(sending.observations)?,
-            others: sending.others,
+            omitted_counts: sending.others,
         };
         // A message with counts of omitted Observations isn't deduplicated, since the omitted ones may be new.
-        if digest.others == Counts::default() {
+        if digest.omitted_counts == Counts::default() {
             digest.shown.retain(|item| {
                 let incident = target.incident_key(item);
                 !receiver.accepted.contains(item, incident.as_deref())
@@ -232,19 +232,22 @@ impl Inner {
         let namespace = &sending.namespace;
         let connection = &mut receiver.connection;
         let region = &*self.region;
-        let is_plain = false;
-        let mut style = Style { region, is_plain };
+        let omits_sender_text = false;
+        let mut style = Style {
+            region,
+            omits_sender_text,
+        };
         let first_try = self.send_message(&target, connection, &digest, namespace, style);
         let mut response = first_try.await?;
         let status = response.status();
         if !target.is_webhook_or_pager() && verdict(status.as_u16()) == Verdict::Refused {
             warn!(%namespace, destination = %sending.name, %status, "a chat refuses a message, and gets it without texts of senders");
-            style.is_plain = true;
+            style.omits_sender_text = true;
             let second_try = self.send_message(&target, connection, &digest, namespace, style);
             response = second_try.await?;
         }
         match verdict(response.status().as_u16()) {
-            Verdict::Taken => {
+            Verdict::Accepted => {
                 let now = self.clock.instant();
                 for item in &digest.shown {
                     let incident = target.incident_key(item);
@@ -276,7 +279,7 @@ impl Inner {
         let request = target.request(digest, seconds, style)?;
         let guard = &self.guard;
         let networks = &target.allowed_networks;
-        let sending = guard.send_within(request, BOUNDS, networks, connection);
+        let sending = guard.send_within(request, RESPONSE_LIMITS, networks, connection);
         sending.await.map_err(|error| request_error(&error))
     }
 
@@ -290,19 +293,19 @@ impl Inner {
             let message = "another Destination has taken its name";
             return Err(not_sent("Gone", message));
         }
-        let mut values = None;
-        if let Some(secret_ref) = request::secret(&destination.spec) {
-            let loaded = call::get::<Secret>(&self.client, Some(namespace), &secret_ref.name).await;
-            let loaded = loaded.map_err(|it| secret_read_error(&it, namespace, &secret_ref))?;
-            request::check_secret_type(&loaded)?;
-            values = loaded.data;
+        let mut secret_data = None;
+        if let Some(secret_ref) = request::referenced_secret(&destination.spec) {
+            let secret = call::get::<Secret>(&self.client, Some(namespace), &secret_ref.name).await;
+            let secret = secret.map_err(|it| secret_read_error(&it, namespace, &secret_ref))?;
+            request::check_secret_type(&secret)?;
+            secret_data = secret.data;
         }
-        let mut target = Target::new(destination.spec, values.unwrap_or_default())?;
+        let mut target = Target::new(destination.spec, secret_data.unwrap_or_default())?;
         let loaded = call::get::<Namespace>(&self.client, None, namespace).await;
         let loaded = loaded.map_err(|failure| not_sent("ReadFailed", &failure.to_string()))?;
         target.allowed_networks.clone_from(&self.allowed_networks);
-        if target.is_listed(loaded.annotations().get(DELIVER_TO)) {
-            target.allowed_networks.extend(PRIVATE);
+        if target.is_allowlisted(loaded.annotations().get(DELIVER_TO)) {
+            target.allowed_networks.extend(PRIVATE_NETWORKS);
         } else {
             target.check_pager_host()?;
         }
@@ -311,7 +314,7 @@ impl Inner {
 }
 
 fn parse_items(observations: Vec<Bytes>) -> Result<Vec<Item>, NotSent> {
-    let items: serde_json::Result<_> = observations.into_iter().map(Item::read).collect();
+    let items: serde_json::Result<_> = observations.into_iter().map(Item::parse).collect();
     items.map_err(|error| {
         let message = format!("an Observation can't be read: {error}");
         not_sent("Unreadable", &message)

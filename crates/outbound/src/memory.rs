@@ -38,7 +38,7 @@ impl AcceptedCache {
         let uid: Option<Uuid> = item.metadata.uid.parse().ok();
         let is_accepted = uid.and_then(created_at).is_some();
         let newest_of_incident = incident.map(hash_to_uuid).and_then(created_at);
-        is_accepted || newest_of_incident.is_some_and(|at| *at > item.made())
+        is_accepted || newest_of_incident.is_some_and(|at| *at > item.created_millis())
     }
 
     /// Remembers an accepted Observation by its UID and its PagerDuty incident. Rotating the two maps expires entries.
@@ -52,6 +52,7 @@ impl AcceptedCache {
         }
         let keys = [item.metadata.uid.parse().ok(), incident.map(hash_to_uuid)];
         let keys = keys.into_iter().flatten();
-        self.recent.extend(keys.map(|key| (key, item.made())));
+        self.recent
+            .extend(keys.map(|key| (key, item.created_millis())));
     }
 }

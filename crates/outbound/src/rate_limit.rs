@@ -20,13 +20,13 @@ impl RateLimit {
     /// Reserves the namespace's next slot for a request (GCRA), and returns how long to wait for it. Reserving keeps
     /// the order fair: if waiting requests raced for slots, some Destinations would lose many times in a row.
     pub(super) fn reserve(&mut self, namespace: &str, now: Instant) -> Duration {
-        let paid_at = self.0.entry(namespace.into()).or_insert(now);
-        *paid_at = now.max(*paid_at) + INTERVAL;
-        paid_at.saturating_duration_since(now + BURST)
+        let reserved_until = self.0.entry(namespace.into()).or_insert(now);
+        *reserved_until = now.max(*reserved_until) + INTERVAL;
+        reserved_until.saturating_duration_since(now + BURST)
     }
 
     pub(super) fn forget_idle(&mut self, now: Instant) {
-        self.0.retain(|_, paid_at| *paid_at > now);
+        self.0.retain(|_, reserved_until| *reserved_until > now);
     }
 }
 

@@ -21,22 +21,22 @@ pub(super) fn redacted(text: &str, secret: &str) -> String {
         [STANDARD.encode(&bytes), URL_SAFE.encode(&bytes)]
     });
     let encoded = encoded.iter().flatten();
-    encoded.fold(without_parts(&text, secret), |text, encoded| {
-        without_parts(&text, encoded)
+    encoded.fold(redact_substrings(&text, secret), |text, encoded| {
+        redact_substrings(&text, encoded)
     })
 }
 
 /// Replaces by `…` each substring of `text` that also occurs in `secret` and has at least `MIN_PART_BYTES`.
-fn without_parts(text: &str, secret: &str) -> String {
+fn redact_substrings(text: &str, secret: &str) -> String {
     let mut result = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(first) = rest.chars().next() {
         let ends = rest.char_indices().map(|(at, char)| at + char.len_utf8());
-        let is_quoted = |end: &usize| rest.get(..*end).is_some_and(|part| secret.contains(part));
-        let quoted_len = ends.take_while(is_quoted).last().unwrap_or_default();
-        let consumed = if quoted_len >= MIN_PART_BYTES {
+        let is_in_secret = |end: &usize| rest.get(..*end).is_some_and(|part| secret.contains(part));
+        let match_len = ends.take_while(is_in_secret).last().unwrap_or_default();
+        let consumed = if match_len >= MIN_PART_BYTES {
             result.push('…');
-            quoted_len
+            match_len
         } else {
             result.push(first);
             first.len_utf8()

@@ -28,7 +28,7 @@ use ops::kube::failure::Failure;
 use verify::{Descriptor, Outgoing, SecretBytes, basic};
 
 /// Types of Secrets that nobody means to send anywhere: keys of accounts and servers, and releases of Helm.
-const NEVER_SENT: [&str; 3] = [
+const FORBIDDEN_SECRET_TYPES: [&str; 3] = [
     "kubernetes.io/service-account-token",
     "kubernetes.io/tls",
     "helm.sh/release.v1",
@@ -49,7 +49,7 @@ pub(super) struct Target {
 }
 
 /// Returns the Secret that a Destination references.
-pub(super) fn secret(spec: &DestinationSpec) -> Option<ValueRef> {
+pub(super) fn referenced_secret(spec: &DestinationSpec) -> Option<ValueRef> {
     let chat = spec.slack.as_ref().or(spec.teams.as_ref());
     let chat_secret = chat.map(|chat| &chat.secret_ref);
     let pager_secret = spec.pager_duty.as_ref().map(|pager| &pager.secret_ref);
@@ -58,7 +58,7 @@ pub(super) fn secret(spec: &DestinationSpec) -> Option<ValueRef> {
         return Some(secret_ref.clone());
     }
     // Otherwise the Secret is that of the signature scheme. The one of `mtls` holds no signing key.
-    let sign = signing(spec).filter(|sign| sign.mtls.is_none())?;
+    let sign = signing_auth(spec).filter(|sign| sign.mtls.is_none())?;
     let secret = Descriptor::find(sign)?.secret(sign)?;
     // The reference may list several keys, such as a new and an old one. The first is used for signing.
     let keys = secret.key.as_ref().map(SecretKey::names);
@@ -68,7 +68,7 @@ pub(super) fn secret(spec: &DestinationSpec) -> Option<ValueRef> {
     })
 }
 
-fn signing(spec: &DestinationSpec) -> Option<&Auth> {
+fn signing_auth(spec: &DestinationSpec) -> Option<&Auth> {
     spec.webhook.as_ref()?.sign.as_ref()
 }
 
@@ -76,21 +76,24 @@ fn signing(spec: &DestinationSpec) -> Option<&Auth> {
 /// `None`: the Destination doesn't sign with these, or names a key.
 fn basic_credentials(
     spec: &DestinationSpec,
-    values: &BTreeMap<String, ByteString>,
+    secret_data: &BTreeMap<String, ByteString>,
 ) -> Option<ByteString> {
-    let basic = signing(spec)?.basic.as_ref();
+    let basic = signing_auth(spec)?.basic.as_ref();
     basic.filter(|basic| basic.secret_ref.key.is_none())?;
     let to_secret = |value: &ByteString| SecretBytes::new(value.0.clone().into());
-    let secrets = values.keys().cloned().zip(values.values().map(to_secret));
+    let secrets = secret_data
+        .keys()
+        .cloned()
+        .zip(secret_data.values().map(to_secret));
     let secrets: BTreeMap<String, SecretBytes> = secrets.collect();
-    let user = basic::of_keys(&secrets)?;
-    Some(ByteString(user.expose_secret().to_vec()))
+    let credentials = basic::credentials_from_secret(&secrets)?;
+    Some(ByteString(credentials.expose_secret().to_vec()))
 }
 
 /// Checks that a Secret is one that may be sent to a receiver.
 pub(super) fn check_secret_type(secret: &Secret) -> Result<(), NotSent> {
     let secret_type = secret.type_.as_deref().unwrap_or_default();
-    if NEVER_SENT.contains(&secret_type) {
+    if FORBIDDEN_SECRET_TYPES.contains(&secret_type) {
         let name = secret.metadata.name.as_deref().unwrap_or_default();
         let message = format!(
             "Secret {name} has the type {secret_type}, which is never sent: name another one"
@@ -112,10 +115,10 @@ impl Target {
     /// Creates the receiver from a Destination's spec and the data of its Secret, and validates both.
     pub(super) fn new(
         spec: DestinationSpec,
-        mut values: BTreeMap<String, ByteString>,
+        mut secret_data: BTreeMap<String, ByteString>,
     ) -> Result<Self, NotSent> {
-        let secret_ref = secret(&spec);
-        let sign = signing(&spec);
+        let secret_ref = referenced_secret(&spec);
+        let sign = signing_auth(&spec);
         if sign.is_some_and(|sign| sign.mtls.is_some()) {
             let message = "spec.webhook.sign can't be mtls: gateways show receivers no certificate";
             return Err(not_sent("SecretUnusable", message));
@@ -125,11 +128,11 @@ impl Target {
             let message = "spec.webhook.sign names no Secret to sign with: set its secretRef";
             return Err(not_sent("SecretMissing", message));
         }
-        if let Some(user) = basic_credentials(&spec, &values) {
-            values = BTreeMap::from([(String::new(), user)]);
+        if let Some(credentials) = basic_credentials(&spec, &secret_data) {
+            secret_data = BTreeMap::from([(String::new(), credentials)]);
         }
         let secret = match &secret_ref {
-            Some(secret_ref) => secret_value(secret_ref, values)?,
+            Some(secret_ref) => secret_value(secret_ref, secret_data)?,
             None => SecretString::default(),
         };
         let webhook = spec.webhook.as_ref();
@@ -177,7 +180,7 @@ impl Target {
     /// Returns the key of an Observation's incident, if the receiver is PagerDuty.
     pub(super) fn incident_key(&self, item: &Item) -> Option<String> {
         self.spec.pager_duty.as_ref()?;
-        let key = self.rules.incident(item);
+        let key = self.rules.incident_key(item);
         // A key within PagerDuty's limit must stay unchanged, since an incident may be open under it.
         let is_long = key.chars().nth(MAX_INCIDENT_KEY).is_some();
         Some(if is_long {
@@ -208,7 +211,7 @@ impl Target {
 
     /// Returns whether `hosts` names the receiver's host and port. This annotation of the Destination's namespace
     /// lists, separated by commas, the receivers that may be in private networks.
-    pub(super) fn is_listed(&self, hosts: Option<&String>) -> bool {
+    pub(super) fn is_allowlisted(&self, hosts: Option<&String>) -> bool {
         let is_http = self.uri.scheme_str() == Some("http");
         let default_port = if is_http { 80 } else { 443 };
         let port = self.uri.port_u16().unwrap_or(default_port);
@@ -233,7 +236,7 @@ impl Target {
             .header(HOPS_HEADER, hops.unwrap_or_default().saturating_add(1))
             .body(Full::new(body.clone()))
             .map_err(cannot_build)?;
-        if let Some(sign) = signing(&self.spec) {
+        if let Some(sign) = signing_auth(&self.spec) {
             let outgoing = Outgoing {
                 method: &Method::POST,
                 uri: &self.uri,
@@ -312,15 +315,15 @@ pub(super) fn hash_to_uuid(text: &str) -> Uuid {
 /// leave behind it.
 fn secret_value(
     secret: &ValueRef,
-    mut values: BTreeMap<String, ByteString>,
+    mut secret_data: BTreeMap<String, ByteString>,
 ) -> Result<SecretString, NotSent> {
     let unusable = |why: &str| not_sent("SecretUnusable", &format!("Secret {} {why}", secret.name));
-    let count = values.len();
+    let count = secret_data.len();
     let value = match &secret.key {
-        Some(key) => values
+        Some(key) => secret_data
             .remove(key)
             .ok_or_else(|| format!("has no key {key}")),
-        None if count == 1 => Ok(values.into_values().next().unwrap_or_default()),
+        None if count == 1 => Ok(secret_data.into_values().next().unwrap_or_default()),
         None => Err(format!("has {count} keys: name one in secretRef.key")),
     };
     let ByteString(bytes) = value.map_err(|why| unusable(&why))?;
@@ -474,7 +477,7 @@ mod tests {
                 "source": source, "eventType": event_type, "severity": "info",
                 "category": "operations", "detectedAt": "2026-01-01T00:00:00Z",
             } });
-            let item = Item::read(object.to_string().into()).unwrap();
+            let item = Item::parse(object.to_string().into()).unwrap();
             target.incident_key(&item).unwrap()
         };
         let long = "x".repeat(254);
@@ -495,8 +498,8 @@ mod tests {
         ] {
             let target = target(webhook(url), &[]).unwrap();
             let hosts = "siem.team.svc:8080, Other.team.svc:443".to_owned();
-            assert_eq!(target.is_listed(Some(&hosts)), listed, "{url}");
-            assert!(!target.is_listed(None));
+            assert_eq!(target.is_allowlisted(Some(&hosts)), listed, "{url}");
+            assert!(!target.is_allowlisted(None));
         }
     }
 }

@@ -113,7 +113,7 @@ impl Accounts {
                 continue;
             };
             let ledger = account.lock();
-            let is_free = ledger.holds.is_free();
+            let is_free = ledger.holds.is_empty();
             summary.held += usize::from(!is_free);
             if ledger.holds.holds_all() || ledger.pace.check(now) != Permission::Now {
                 summary.idle.push(uid.clone());

@@ -135,7 +135,12 @@ impl Hold {
     }
 
     /// Returns the hold that follows a failed write: one attempt more than `previous`, and the backoff for that count.
-    fn next(previous: Option<&Self>, now: Instant, failed: Failed<'_>, jitter: f64) -> Self {
+    fn after_failure(
+        previous: Option<&Self>,
+        now: Instant,
+        failed: Failed<'_>,
+        jitter: f64,
+    ) -> Self {
         // The count restarts when a transient failure follows a lasting one, or the reverse. A restarted API server may
         // refuse the first request before it has loaded the roles; its outage must not make that a 30 s wait.
         let same_kind = previous.filter(|hold| hold.reason.heals() == failed.reason.heals());
@@ -172,7 +177,7 @@ impl Holds {
         failed: Failed<'_>,
         jitter: f64,
     ) -> Option<&Hold> {
-        let hold = Hold::next(self.name_holds.get(name), now, failed, jitter);
+        let hold = Hold::after_failure(self.name_holds.get(name), now, failed, jitter);
         self.name_holds.insert(name.to_owned(), hold);
         self.failed_in_a_row.insert(name.to_owned());
         let too_many = self.name_holds.len() > MAX_HELD_NAMES;
@@ -197,7 +202,7 @@ impl Holds {
         let current = self.ingestor_hold.as_ref();
         let is_new = current.is_none();
         if current.is_none_or(|hold| hold.until <= now) {
-            self.ingestor_hold = Some(Hold::next(current, now, failed, jitter));
+            self.ingestor_hold = Some(Hold::after_failure(current, now, failed, jitter));
         }
         self.failed_in_a_row.clear();
         self.ingestor_hold.as_ref().filter(|_| is_new)
@@ -212,16 +217,16 @@ impl Holds {
 
     /// Returns when the Observation `name` may be written; `None`: at once.
     #[must_use]
-    pub fn wait(&self, now: Instant, name: &str) -> Option<Instant> {
-        let ingestor = self.ingestor_hold.as_ref().map(|hold| hold.until);
-        let named = self.name_holds.get(name).map(|hold| hold.until);
-        ingestor.max(named).filter(|until| *until > now)
+    pub fn held_until(&self, now: Instant, name: &str) -> Option<Instant> {
+        let ingestor_until = self.ingestor_hold.as_ref().map(|hold| hold.until);
+        let name_until = self.name_holds.get(name).map(|hold| hold.until);
+        ingestor_until.max(name_until).filter(|until| *until > now)
     }
 
     /// Returns how many writes of the Observation `name` have failed in a row. A held Ingestor first tries the one with
     /// the fewest, so that a few bad ones can't stop it.
     #[must_use]
-    pub fn attempts(&self, name: &str) -> u32 {
+    pub fn failure_count(&self, name: &str) -> u32 {
         self.name_holds.get(name).map_or(0, |hold| hold.attempts)
     }
 
@@ -253,8 +258,24 @@ impl Holds {
 
     /// Returns whether no write is held.
     #[must_use]
-    pub fn is_free(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.ingestor_hold.is_none() && self.name_holds.is_empty()
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Holds {
+    pub fn wait(&self, now: Instant, name: &str) -> Option<Instant> {
+        self.held_until(now, name)
+    }
+
+    pub fn attempts(&self, name: &str) -> u32 {
+        self.failure_count(name)
+    }
+
+    pub fn is_free(&self) -> bool {
+        self.is_empty()
     }
 }
 

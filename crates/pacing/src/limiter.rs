@@ -34,7 +34,7 @@ pub struct Limiter {
 
 #[derive(Debug)]
 struct State {
-    width: Width,
+    adaptive_limit: Width,
     /// How many writes may be under way at once: the number of permits, free or in use, without `surplus`.
     limit: usize,
     /// Number of permits in use that are too many since `limit` has shrunk. They are destroyed when their writes end.
@@ -70,7 +70,7 @@ impl Limiter {
             probes: Arc::new(Semaphore::new(MAX_PROBES)),
             clock,
             state: Mutex::new(State {
-                width,
+                adaptive_limit: width,
                 limit,
                 surplus: 0,
                 in_use: 0,
@@ -133,14 +133,14 @@ impl Limiter {
         let now = self.clock.instant();
         let mut state = self.state.lock();
         let in_use = state.in_use;
-        let limit = state.width.learn(now, in_use, signal);
+        let limit = state.adaptive_limit.learn(now, in_use, signal);
         let grow = limit.saturating_sub(state.limit);
         let shrink = state.limit.saturating_sub(limit);
         state.limit = limit;
         // Permits in use can't be revoked. `surplus` counts those to destroy on return; growth cancels that first.
-        let reused = grow.min(state.surplus);
-        state.surplus -= reused;
-        self.permits.add_permits(grow - reused);
+        let kept_surplus = grow.min(state.surplus);
+        state.surplus -= kept_surplus;
+        self.permits.add_permits(grow - kept_surplus);
         state.surplus += shrink;
         state.surplus -= self.permits.forget_permits(state.surplus);
     }

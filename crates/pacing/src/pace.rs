@@ -52,8 +52,11 @@ impl Pace {
         if per_minute == 0 {
             return Permission::Paused;
         }
-        let burst = burst(per_minute).saturating_sub(MINUTE / per_minute);
-        match self.full_at.and_then(|full_at| full_at.checked_sub(burst)) {
+        let tolerance = burst_capacity(per_minute).saturating_sub(MINUTE / per_minute);
+        match self
+            .full_at
+            .and_then(|full_at| full_at.checked_sub(tolerance))
+        {
             Some(at) if at > now => Permission::At(at),
             Some(_) | None => Permission::Now,
         }
@@ -75,7 +78,7 @@ impl Pace {
             return if self.is_paused() { 0 } else { max_writes };
         };
         let interval = MINUTE / per_minute;
-        let end = now + span + burst(per_minute);
+        let end = now + span + burst_capacity(per_minute);
         let start = self.full_at.map_or(now, |full_at| full_at.max(now));
         let available = end.saturating_duration_since(start);
         let writes = available.as_nanos() / interval.as_nanos().max(1);
@@ -85,7 +88,7 @@ impl Pace {
 
 /// Returns the token bucket's capacity as a duration: one second, or one write's interval if that is longer. So a
 /// slightly late caller loses no writes, and no minute has more than a sixtieth above `maxPerMinute`.
-fn burst(per_minute: u32) -> Duration {
+fn burst_capacity(per_minute: u32) -> Duration {
     let interval = MINUTE / per_minute;
     interval.max(Duration::from_secs(1))
 }
@@ -123,9 +126,9 @@ impl Width {
     /// A write takes 5 to 20 ms on an idle server, and a request that arrives alone must be visible within 50 ms.
     const SLOW_SECS: f64 = 0.100;
     /// Factor by which the number of writes at once shrinks when the API server says that it has too much.
-    const BACK_OFF: f64 = 0.6;
+    const OVERLOAD_FACTOR: f64 = 0.6;
     /// Factor by which the number of writes at once shrinks when the API server is slow.
-    const SLOW_DOWN: f64 = 0.9;
+    const SLOW_FACTOR: f64 = 0.9;
     /// Weight of one answer in the mean response time: about the last 20 answers count.
     const WEIGHT: f64 = 0.05;
 
@@ -157,7 +160,7 @@ impl Width {
                 let mean = mean + (took - mean) * Self::WEIGHT;
                 self.latency = Some(mean);
                 if mean > Self::SLOW_SECS {
-                    self.shrink(now, Self::SLOW_DOWN, Duration::from_secs_f64(mean));
+                    self.shrink(now, Self::SLOW_FACTOR, Duration::from_secs_f64(mean));
                 } else if in_use.saturating_mul(4) >= self.get().saturating_mul(3) {
                     // The limit grows only while three quarters of it are used. A single Ingestor can reach that: its
                     // share is four fifths, or three writes at the minimum of four.
@@ -166,7 +169,11 @@ impl Width {
             }
             Signal::Overloaded => {
                 let mean = Duration::from_secs_f64(self.latency.unwrap_or(Self::SLOW_SECS));
-                self.shrink(now, Self::BACK_OFF, mean.max(Duration::from_millis(100)));
+                self.shrink(
+                    now,
+                    Self::OVERLOAD_FACTOR,
+                    mean.max(Duration::from_millis(100)),
+                );
             }
         }
         self.get()

@@ -33,30 +33,30 @@ pub struct StorageLimit {
 #[derive(Debug, Default)]
 struct Count {
     stored: u64,
-    created: u64,
+    created_since: u64,
     /// Time of the API server's last answer. `None`: the next one is due, or under way.
     counted_at: Option<Instant>,
 }
 
 impl Count {
     const fn sum(&self) -> u64 {
-        self.stored.saturating_add(self.created)
+        self.stored.saturating_add(self.created_since)
     }
 
     /// Returns whether the Observations must be counted again, and if so marks the count as begun. Counts are more
     /// frequent once those created since the last one reach a tenth of the room left below `allowed`.
-    fn is_due(&mut self, allowed: u64, now: Instant) -> bool {
+    fn begin_count_if_due(&mut self, allowed: u64, now: Instant) -> bool {
         let free = allowed.saturating_sub(self.sum());
-        let every = if self.created.saturating_mul(RESERVE_DIVISOR) >= free {
+        let interval = if self.created_since.saturating_mul(RESERVE_DIVISOR) >= free {
             COUNT_AT_LIMIT_EVERY
         } else {
             COUNT_EVERY
         };
-        let is_due = self.counted_at.is_none_or(|at| now >= at + every);
+        let is_due = self.counted_at.is_none_or(|at| now >= at + interval);
         if is_due {
             // The coming count replaces `stored`. Only Observations created from now on are added to it.
             self.stored = self.sum();
-            self.created = 0;
+            self.created_since = 0;
             self.counted_at = None;
         }
         is_due
@@ -83,17 +83,17 @@ impl StorageLimit {
     }
 
     /// Returns whether the limit is so near that the Observations of single namespaces are counted, too.
-    const fn is_near(&self) -> bool {
+    const fn is_near_limit(&self) -> bool {
         self.stored() >= self.max - self.max / RESERVE_DIVISOR
     }
 
     /// Returns whether the limit is near, and nobody has asked yet how many Observations the namespace has.
     pub fn is_unknown(&self, namespace: &str) -> bool {
-        self.is_near() && !self.namespaces.contains_key(namespace)
+        self.is_near_limit() && !self.namespaces.contains_key(namespace)
     }
 
     /// Returns how many Observations one namespace may hold now: ten times the room left below 110 % of the limit.
-    const fn share(&self) -> u64 {
+    const fn namespace_share(&self) -> u64 {
         let hard_limit = self.max.saturating_add(self.max / RESERVE_DIVISOR);
         let free = hard_limit.saturating_sub(self.stored());
         free.saturating_mul(RESERVE_DIVISOR)
@@ -102,29 +102,32 @@ impl StorageLimit {
     /// Returns whether the events of a namespace have to wait. Below the limit that is never so, since the share is
     /// larger than the limit there. A namespace that wasn't counted yet waits only if no room is left at all.
     pub fn holds_back(&mut self, namespace: &str) -> bool {
-        if !self.is_near() {
+        if !self.is_near_limit() {
             return false;
         }
         let count = self.namespaces.entry(namespace.to_owned()).or_default();
-        count.sum() >= self.share()
+        count.sum() >= self.namespace_share()
     }
 
     /// Adds an Observation that this core has created.
     pub fn record_created(&mut self, namespace: &str) {
-        self.total.created += 1;
+        self.total.created_since += 1;
         if let Some(count) = self.namespaces.get_mut(namespace) {
-            count.created += 1;
+            count.created_since += 1;
         }
     }
 
     /// Returns the namespaces whose Observations are to be counted now; `None` stands for the whole cluster.
     pub fn due_for_count(&mut self, now: Instant) -> Vec<Option<String>> {
-        let cluster = self.total.is_due(self.max, now).then_some(None);
-        let share = self.share();
+        let cluster = self.total.begin_count_if_due(self.max, now).then_some(None);
+        let share = self.namespace_share();
         // With a share of 0 every namespace waits, so none needs counting.
         let namespaces = self.namespaces.iter_mut().filter(|_| share > 0);
-        let namespaces = namespaces
-            .filter_map(|(name, count)| count.is_due(share, now).then(|| Some(name.clone())));
+        let namespaces = namespaces.filter_map(|(name, count)| {
+            count
+                .begin_count_if_due(share, now)
+                .then(|| Some(name.clone()))
+        });
         cluster.into_iter().chain(namespaces).collect()
     }
 
@@ -139,7 +142,7 @@ impl StorageLimit {
             count.stored = stored;
             count.counted_at = Some(now);
         }
-        if !self.is_near() {
+        if !self.is_near_limit() {
             self.namespaces.clear();
         }
     }

@@ -21,7 +21,7 @@ pub struct Fleet(Mutex<History>);
 
 #[derive(Debug, Default)]
 struct History {
-    map: Option<Arc<ShardMapSpec>>,
+    shard_map: Option<Arc<ShardMapSpec>>,
     moved_at: BTreeMap<Bucket, Millis>,
     /// Unix time in milliseconds and description of each takeover, the newest first.
     takeovers: VecDeque<(i64, String)>,
@@ -30,9 +30,9 @@ struct History {
 impl Fleet {
     /// Stores a new `ShardMap`, which grants each shard ("bucket") of the work to a core. Records when a bucket's
     /// owner has changed, so that the web page can highlight it.
-    pub fn seen(&self, map: Arc<ShardMapSpec>, now: Millis) {
+    pub fn update_shard_map(&self, map: Arc<ShardMapSpec>, now: Millis) {
         let mut history = self.0.lock();
-        if let Some(previous) = history.map.replace(Arc::clone(&map)) {
+        if let Some(previous) = history.shard_map.replace(Arc::clone(&map)) {
             let owner = |map: &ShardMapSpec, bucket| Some(map.grants.get(bucket)?.owner.clone());
             let moved = map.grants.keys().filter(|bucket| {
                 owner(&previous, *bucket).is_some_and(|old| Some(old) != owner(&map, *bucket))
@@ -42,7 +42,7 @@ impl Fleet {
     }
 
     /// Adds a line to the web page's list of takeovers, in which cores took over the work of another.
-    pub fn tell(&self, now: Millis, text: String) {
+    pub fn add_takeover(&self, now: Millis, text: String) {
         let takeovers = &mut self.0.lock().takeovers;
         takeovers.push_front((now.0, text));
         takeovers.truncate(MAX_TAKEOVERS);
@@ -56,7 +56,7 @@ impl Fleet {
         let mut history = self.0.lock();
         history.moved_at.retain(|_, at| now.0 - at.0 < HIGHLIGHT_MS);
         let takeovers = &history.takeovers;
-        let Some(map) = &history.map else {
+        let Some(map) = &history.shard_map else {
             return json!({ "buckets": 0, "cores": [], "taken": [], "takeovers": takeovers });
         };
         let cores = map.members.iter().map(|(pod, member)| {

@@ -26,16 +26,16 @@ const MIN_PAUSE: Duration = Duration::from_secs(10);
 
 /// A scan of all dead letters in the journal. Several requests may take part in it, one after the other.
 #[derive(Debug, Default)]
-pub struct Scan {
+pub struct DeadLetterScan {
     /// `None`: no scan has reached the end yet.
     next_due: Option<Instant>,
     /// The last dead letter that was read. `None`: the scan hasn't begun.
     pub cursor: Option<LetterId>,
-    letters: Letters,
+    dead_letters: DeadLetters,
     time_spent: Duration,
 }
 
-impl Scan {
+impl DeadLetterScan {
     /// Returns whether to read dead letters from the journal now: a scan is under way, or its pause is over.
     #[must_use]
     pub fn is_due(&self, now: Instant) -> bool {
@@ -51,11 +51,11 @@ impl Scan {
         batch: Vec<LetterSummary>,
         request_start: Instant,
         now: Instant,
-    ) -> ControlFlow<Option<Letters>> {
+    ) -> ControlFlow<Option<DeadLetters>> {
         let is_last = batch.len() < BATCH_SIZE;
         self.cursor = batch.last().map(|letter| letter.id);
         for letter in batch {
-            self.letters.add(letter);
+            self.dead_letters.add(letter);
         }
         let spent = now.saturating_duration_since(request_start);
         if is_last {
@@ -66,7 +66,7 @@ impl Scan {
                 ..Self::default()
             };
             let finished = std::mem::replace(self, next_scan);
-            return ControlFlow::Break(Some(finished.letters));
+            return ControlFlow::Break(Some(finished.dead_letters));
         }
         if spent < TIME_PER_REQUEST {
             return ControlFlow::Continue(());
@@ -74,13 +74,13 @@ impl Scan {
         self.time_spent += spent;
         // The first scan has no predecessor, so the page shows its partial result.
         let is_first_scan = self.next_due.is_none();
-        ControlFlow::Break(is_first_scan.then(|| self.letters.clone()))
+        ControlFlow::Break(is_first_scan.then(|| self.dead_letters.clone()))
     }
 }
 
 /// Dead letters as the page's server has read them from the journal.
 #[derive(Clone, Debug, Default)]
-pub struct Letters {
+pub struct DeadLetters {
     /// For each Ingestor, how many dead letters nobody has processed again, and the oldest of them.
     oldest: HashMap<IngestorUid, (u64, LetterSummary)>,
     /// For each Ingestor, the newest of its other dead letters that nobody has processed again, oldest first.
@@ -90,7 +90,7 @@ pub struct Letters {
     replayed: HashSet<RecordId>,
 }
 
-impl Letters {
+impl DeadLetters {
     /// Adds a dead letter; they must come oldest first. Each Ingestor's first one is kept in `oldest`, with the count
     /// of all. Later ones go into `newest`, whose size is limited. Of a replayed one, only the event's id is kept.
     pub fn add(&mut self, letter: LetterSummary) {
@@ -123,7 +123,7 @@ impl Letters {
 
     /// Returns the remembered dead letters that nobody has processed again, oldest first.
     #[must_use]
-    pub fn all(&self) -> Vec<LetterSummary> {
+    pub fn unreplayed(&self) -> Vec<LetterSummary> {
         let mut all: Vec<_> = self.iter().cloned().collect();
         all.sort_by_key(|letter| letter.id);
         all
@@ -137,7 +137,7 @@ impl Letters {
 
     /// Marks an event's row on the web page as "Not processed" if the event has a dead letter, even a replayed one.
     /// The row was computed from the Ingestor's mapping, which can't know that the API server refused the Observation.
-    pub fn correct_row(&self, row: &mut Row, record: RecordId) {
+    pub fn mark_row_if_failed(&self, row: &mut Row, record: RecordId) {
         let letter = self.iter().find(|letter| letter.id.record == record);
         let (kind, detail) = match letter {
             Some(letter) => (Kind::Bad, letter.letter.message.clone()),

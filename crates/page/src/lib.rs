@@ -21,7 +21,7 @@ mod server;
 pub mod trial;
 
 pub use fleet::Fleet;
-pub use server::{Memory, Page, files, routes, safe};
+pub use server::{Page, ServerState, add_security_headers, routes, static_files};
 
 #[cfg(test)]
 mod tests;

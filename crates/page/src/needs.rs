@@ -14,7 +14,7 @@ const REFUSAL_MAX_AGE_MS: i64 = 10 * 60 * 1_000;
 /// A younger backlog needs nobody.
 const BACKLOG_MIN_AGE_MS: i64 = 10 * 1_000;
 
-const MAX_NEEDS: usize = 3;
+const MAX_PROBLEMS: usize = 3;
 
 /// An Ingestor as this gateway knows it.
 #[derive(Clone, Debug, Default)]
@@ -26,16 +26,16 @@ pub struct Endpoint {
     /// Time when the present backlog of unprocessed events began. `None`: there is no backlog.
     pub backlog_since: Option<Millis>,
     /// Why a core can't write the events, as the Ingestor's status says.
-    pub writes_held: Option<String>,
+    pub blocked_reason: Option<String>,
     /// Number of dead letters that nobody has processed again.
-    pub letter_count: u64,
+    pub dead_letter_count: u64,
     /// Time and reason of the failure to process the oldest dead letter.
-    pub oldest_letter: Option<(Millis, String)>,
+    pub oldest_dead_letter: Option<(Millis, String)>,
 }
 
 /// A line at the top of the page about a problem that needs a person.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Need {
+pub struct Problem {
     pub urgency: Urgency,
     /// First words of the line, such as `By 28 December`.
     pub label: String,
@@ -56,55 +56,59 @@ pub enum Urgency {
 /// Returns the web page's headline, and the most urgent problems of all endpoints. Only refused requests have the
 /// highest urgency, [`Urgency::Act`].
 #[must_use]
-pub fn needs(endpoints: &[Endpoint], now: Millis, letter_age: Duration) -> (String, Vec<Need>) {
-    let lines = endpoints.iter().flat_map(|endpoint| {
-        let refusals = refusals_need(endpoint, now);
-        let dead_letters = dead_letters_need(endpoint, letter_age);
-        [refusals, dead_letters, backlog_need(endpoint, now)]
+pub fn headline_and_problems(
+    endpoints: &[Endpoint],
+    now: Millis,
+    dead_letter_ttl: Duration,
+) -> (String, Vec<Problem>) {
+    let candidates = endpoints.iter().flat_map(|endpoint| {
+        let refusals = refusals_problem(endpoint, now);
+        let dead_letters = dead_letters_problem(endpoint, dead_letter_ttl);
+        [refusals, dead_letters, backlog_problem(endpoint, now)]
     });
-    let mut needs: Vec<Need> = lines.flatten().collect();
-    needs.sort_by_key(|need| need.urgency);
-    let is_urgent = |need: &&Need| need.urgency == Urgency::Act;
-    let headline = match (needs.iter().filter(is_urgent).count(), needs.first()) {
+    let mut problems: Vec<Problem> = candidates.flatten().collect();
+    problems.sort_by_key(|problem| problem.urgency);
+    let is_urgent = |problem: &&Problem| problem.urgency == Urgency::Act;
+    let headline = match (problems.iter().filter(is_urgent).count(), problems.first()) {
         (_, None) => "Nothing needs you.".to_owned(),
         (0, Some(_)) => "Nothing is urgent.".to_owned(),
         (1, Some(first)) => format!("Requests to {} are refused.", first.ingestor),
         (count, Some(_)) => format!("Requests to {count} Ingestors are refused."),
     };
-    needs.truncate(MAX_NEEDS);
-    (headline, needs)
+    problems.truncate(MAX_PROBLEMS);
+    (headline, problems)
 }
 
 /// Returns a problem if the endpoint has recently refused a request and accepted none since. An endpoint that has
 /// never accepted one is still being set up, which isn't urgent.
-fn refusals_need(endpoint: &Endpoint, now: Millis) -> Option<Need> {
+fn refusals_problem(endpoint: &Endpoint, now: Millis) -> Option<Problem> {
     let accepted_at = endpoint.tally.last_accepted_at?;
     let refusals = endpoint.refused.iter();
-    let last = refusals.max_by_key(|requests| requests.last_at)?;
-    if last.last_at < accepted_at || now.0 - last.last_at.0 > REFUSAL_MAX_AGE_MS {
+    let last_refusal = refusals.max_by_key(|requests| requests.last_at)?;
+    if last_refusal.last_at < accepted_at || now.0 - last_refusal.last_at.0 > REFUSAL_MAX_AGE_MS {
         return None;
     }
-    Some(Need {
+    Some(Problem {
         urgency: Urgency::Act,
         label: "Act now".to_owned(),
         ingestor: endpoint.name.clone(),
-        title: format!("requests are refused: {}", last.detail),
+        title: format!("requests are refused: {}", last_refusal.detail),
         detail: format!(
             "No event was accepted since {}. Refused: {}, the last from {}. These events are lost, unless the sender tries again.",
             format_utc(accepted_at, "%-d %B, %H:%M UTC"),
-            pluralize(last.count, "request"),
-            last.client
+            pluralize(last_refusal.count, "request"),
+            last_refusal.client
         ),
     })
 }
 
 /// Returns a problem if the endpoint has dead letters. Its label is the day on which the oldest is deleted.
-fn dead_letters_need(endpoint: &Endpoint, letter_age: Duration) -> Option<Need> {
-    let (failed_at, message) = endpoint.oldest_letter.as_ref()?;
-    let age = i64::try_from(letter_age.as_millis()).unwrap_or(i64::MAX);
-    let expires_at = Millis(failed_at.0.saturating_add(age));
-    let events = pluralize(endpoint.letter_count, "event");
-    Some(Need {
+fn dead_letters_problem(endpoint: &Endpoint, dead_letter_ttl: Duration) -> Option<Problem> {
+    let (failed_at, message) = endpoint.oldest_dead_letter.as_ref()?;
+    let ttl_millis = i64::try_from(dead_letter_ttl.as_millis()).unwrap_or(i64::MAX);
+    let expires_at = Millis(failed_at.0.saturating_add(ttl_millis));
+    let events = pluralize(endpoint.dead_letter_count, "event");
+    Some(Problem {
         urgency: Urgency::Date,
         label: format!("By {}", format_utc(expires_at, "%-d %B")),
         ingestor: endpoint.name.clone(),
@@ -114,14 +118,14 @@ fn dead_letters_need(endpoint: &Endpoint, letter_age: Duration) -> Option<Need> 
 }
 
 /// Returns a problem if the endpoint has a backlog of unprocessed events, unless that has only just begun.
-fn backlog_need(endpoint: &Endpoint, now: Millis) -> Option<Need> {
+fn backlog_problem(endpoint: &Endpoint, now: Millis) -> Option<Problem> {
     let is_old = |since: &Millis| now.0 - since.0 >= BACKLOG_MIN_AGE_MS;
     let since = endpoint.backlog_since.filter(is_old)?;
-    let (label, cause) = match &endpoint.writes_held {
+    let (label, cause) = match &endpoint.blocked_reason {
         Some(why) => ("Waits", format!(": {why}")),
         None => ("Waits by itself", " until a core can write them.".into()),
     };
-    Some(Need {
+    Some(Problem {
         urgency: Urgency::Waits,
         label: label.to_owned(),
         ingestor: endpoint.name.clone(),

@@ -20,7 +20,7 @@ pub enum Progress {
 ///
 /// The page shows the row's result as "`word`: `rest`", in a colour that depends on `kind`.
 #[must_use]
-pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
+pub fn event_row(progress: Progress, decision: Option<&Decision>) -> Row {
     let (mut observations, mut failure, mut filter) = (Vec::new(), None, None);
     for item in decision.iter().flat_map(|decision| &decision.items) {
         match item {
@@ -30,14 +30,14 @@ pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
         }
     }
     // If the journal has forgotten the event's outcome, it is inferred from `decision`.
-    let end = match progress {
-        Progress::Ended(end) => Some(end),
+    let outcome = match progress {
+        Progress::Ended(outcome) => Some(outcome),
         Progress::ResultExpired if !observations.is_empty() => Some(End::Observed),
         Progress::ResultExpired if failure.is_some() => Some(End::DeadLettered),
         Progress::ResultExpired if filter.is_some() => Some(End::Filtered),
         Progress::Waits | Progress::ResultExpired | Progress::Repeated => None,
     };
-    let (kind, word, rest) = match end {
+    let (kind, label, detail) = match outcome {
         None if progress == Progress::Waits => (Kind::Waits, "Waits", "for a core".into()),
         None if progress == Progress::Repeated => {
             (Kind::None, "Repeated", "this delivery came before".into())
@@ -45,12 +45,12 @@ pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
         None => (Kind::None, "Processed", String::new()),
         Some(End::Observed) => (Kind::Made, "Observation", summarize(&observations)),
         Some(End::Filtered) => {
-            let rest = filter.map(|filter| format!("by {filter}"));
-            (Kind::None, "Filtered", rest.unwrap_or_default())
+            let detail = filter.map(|filter| format!("by {filter}"));
+            (Kind::None, "Filtered", detail.unwrap_or_default())
         }
         Some(End::Deduplicated) => {
-            let rest = "in an Observation that was there";
-            (Kind::None, "Counted", rest.to_owned())
+            let detail = "in an Observation that was there";
+            (Kind::None, "Counted", detail.to_owned())
         }
         Some(End::DeadLettered) => (Kind::Bad, "Not processed", failure.unwrap_or_default()),
     };
@@ -58,8 +58,8 @@ pub fn row(progress: Progress, decision: Option<&Decision>) -> Row {
     Row {
         event: event_type.unwrap_or_default(),
         kind,
-        word,
-        rest,
+        word: label,
+        rest: detail,
     }
 }
 

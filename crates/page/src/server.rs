@@ -32,7 +32,7 @@ use tokio::sync::watch;
 
 use crate::{
     fleet::Fleet,
-    letters::{self, Letters, Scan},
+    letters::{self, DeadLetterScan, DeadLetters},
     needs::{self, Endpoint},
     rows::{self, Progress},
 };
@@ -50,7 +50,7 @@ const MAX_HEX_BYTES: usize = 1_024;
 
 /// Content security policy of the page. Scripts and styles come only from the server, and no text can become
 /// markup.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
+const CSP: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
     frame-ancestors 'none'; base-uri 'none'; form-action 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
 
@@ -58,28 +58,28 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 #[derive(Debug)]
 pub struct Page {
     pub journal: Arc<dyn Journal>,
-    pub facts: Arc<dyn FactSource>,
+    pub fact_source: Arc<dyn FactSource>,
     pub recent: Arc<Recent>,
     pub fleet: Arc<Fleet>,
-    pub stored: watch::Receiver<StoredObservations>,
+    pub stored_observations: watch::Receiver<StoredObservations>,
     pub clock: Arc<dyn Clock>,
     /// Name of the gateway's Pod, or of this machine.
-    pub gateway: String,
+    pub gateway_name: String,
     /// Time for which the journal keeps dead letters.
-    pub letter_age: Duration,
+    pub dead_letter_ttl: Duration,
     /// Start time of the gateway's process.
-    pub since: Millis,
-    pub memory: Memory,
+    pub started_at: Millis,
+    pub state: ServerState,
 }
 
 /// Data that the page's server keeps from one request to the next.
 #[derive(Debug, Default)]
-pub struct Memory {
+pub struct ServerState {
     cache: Mutex<Cache>,
     /// Locked while a request reads dead letters.
-    letter_scan: tokio::sync::Mutex<Scan>,
+    letter_scan: tokio::sync::Mutex<DeadLetterScan>,
     /// Lets only one changed mapping be tried at a time.
-    attempt_lock: tokio::sync::Mutex<()>,
+    dry_run_lock: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -89,7 +89,7 @@ struct Cache {
     /// events that waited at that time are done. Once the Ingestor has reached this number, both are set again for
     /// the events that wait then.
     backlogs: HashMap<IngestorUid, (Millis, u64)>,
-    letters: Letters,
+    dead_letters: DeadLetters,
 }
 
 /// Mapping that is in force for an Ingestor: the rules that turn its events into Observations.
@@ -114,9 +114,9 @@ struct ListRow {
 }
 
 /// Serves the page's HTML, script and styles, which contain no data.
-pub fn files() -> Router {
-    let file = |kind: &'static str, text: &'static str| {
-        get(move || async move { ([(header::CONTENT_TYPE, kind)], text) })
+pub fn static_files() -> Router {
+    let file = |content_type: &'static str, text: &'static str| {
+        get(move || async move { ([(header::CONTENT_TYPE, content_type)], text) })
     };
     let (html, script) = ("text/html; charset=utf-8", "text/javascript; charset=utf-8");
     let css = "text/css; charset=utf-8";
@@ -131,20 +131,20 @@ pub fn routes(page: Arc<Page>) -> Router {
     Router::new()
         .route("/page/events", get(events))
         .route("/page/events/{id}", get(event_details))
-        .route("/page/try", post(attempt::attempt))
+        .route("/page/try", post(attempt::dry_run))
         .route("/page/fleet", get(fleet))
         .layer(DefaultBodyLimit::max(MAX_MAPPING_BYTES + 4_096))
         .with_state(page)
 }
 
 /// Adds the HTTP headers by which browsers protect the page, such as its content security policy.
-pub async fn safe(mut response: Response) -> Response {
+pub async fn add_security_headers(mut response: Response) -> Response {
     let headers = response.headers_mut();
     for (name, value) in [
         (header::CACHE_CONTROL, "no-store"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::REFERRER_POLICY, "no-referrer"),
-        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::CONTENT_SECURITY_POLICY, CSP),
     ] {
         headers.insert(name, HeaderValue::from_static(value));
     }
@@ -168,7 +168,7 @@ struct EventsQuery {
 
 /// Answers `GET /page/events`, which the web page polls. Refreshes the cached dead letters first, if that is due.
 async fn events(State(page): State<Arc<Page>>, Query(query): Query<EventsQuery>) -> Response {
-    page.scan_letters().await;
+    page.scan_dead_letters().await;
     json_in_background("list events", move || page.events_json(&query)).await
 }
 
@@ -216,42 +216,46 @@ impl Page {
     /// Returns the page's data: the headline, and rows for recent events, refused requests and dead letters.
     fn events_json(&self, query: &EventsQuery) -> Value {
         let ingestor = query.ingestor.as_str();
-        let facts = self.facts.all().into_iter();
+        let facts = self.fact_source.all().into_iter();
         let endpoints = self.endpoints();
         let is_wanted = |name: &str| ingestor.is_empty() || name == ingestor;
-        let letters = self.memory.cache.lock().letters.all();
-        let dead_ids: HashSet<_> = letters.iter().map(|letter| letter.id.record).collect();
-        let mut newest = self.recent.newest(ingestor, MAX_ROWS);
+        let dead_letters = self.state.cache.lock().dead_letters.unreplayed();
+        let dead_ids: HashSet<_> = dead_letters.iter().map(|letter| letter.id.record).collect();
+        let mut recent_events = self.recent.newest(ingestor, MAX_ROWS);
         // A failed event whose payload was too large for memory is listed as a dead letter instead, because that row
         // can load the payload from the journal.
-        newest.retain(|Entry { kept, .. }| {
+        recent_events.retain(|Entry { kept, .. }| {
             kept.has_payload || kept.is_repeat || !dead_ids.contains(&kept.record.id)
         });
         // A dead letter gets a row unless its event has one already. The row of a repeated delivery doesn't count,
         // because it doesn't show the failure.
-        let originals = newest.iter().filter(|entry| !entry.kept.is_repeat);
+        let originals = recent_events.iter().filter(|entry| !entry.kept.is_repeat);
         let listed_ids: HashSet<_> = originals.map(|entry| entry.kept.record.id).collect();
-        let mut rows: Vec<_> = newest.iter().map(|entry| self.list_row(entry)).collect();
+        let mut rows: Vec<_> = recent_events
+            .iter()
+            .map(|entry| self.list_row(entry))
+            .collect();
         let wanted = endpoints
             .iter()
             .filter(|endpoint| is_wanted(&endpoint.name));
         rows.extend(wanted.flat_map(refusal_rows));
-        let letter_rows = letters.into_iter().rev().filter_map(|letter| {
+        let letter_rows = dead_letters.into_iter().rev().filter_map(|letter| {
             let name = self.ingestor_name(&letter.ingestor);
             let is_listed = listed_ids.contains(&letter.id.record);
             (is_wanted(&name) && !is_listed).then(|| dead_letter_row(name, letter))
         });
         rows.extend(letter_rows.take(MAX_ROWS));
-        let (headline, needs) = needs::needs(&endpoints, self.clock.now(), self.letter_age);
+        let (headline, problems) =
+            needs::headline_and_problems(&endpoints, self.clock.now(), self.dead_letter_ttl);
         let urls = facts.map(|(uid, facts)| (self.ingestor_name(&uid), facts.endpoint));
         json!({
-            "gateway": self.gateway,
-            "since": self.since.0,
+            "gateway": self.gateway_name,
+            "since": self.started_at.0,
             "isRecording": self.recent.is_on(),
             "isNew": endpoints.iter().all(|endpoint| endpoint.tally.last_accepted_at.is_none() && endpoint.refused.is_empty()),
             "headline": headline,
-            "needs": needs,
-            "stored": *self.stored.borrow(),
+            "needs": problems,
+            "stored": *self.stored_observations.borrow(),
             "endpoints": urls.collect::<Vec<_>>(),
             "rows": rows,
             "opened": self.opened_row(&query.event),
@@ -265,17 +269,19 @@ impl Page {
             return self.recent.get(number).map(|entry| self.list_row(&entry));
         }
         let LetterName(letter_id) = id.parse::<LetterName>().ok()?;
-        let letters = self.memory.cache.lock().letters.all();
-        let letter = letters.into_iter().find(|letter| letter.id == letter_id)?;
+        let dead_letters = self.state.cache.lock().dead_letters.unreplayed();
+        let letter = dead_letters
+            .into_iter()
+            .find(|letter| letter.id == letter_id)?;
         let ingestor = self.ingestor_name(&letter.ingestor);
         Some(dead_letter_row(ingestor, letter))
     }
 
     /// Returns an Ingestor's current mapping: the rules that turn its events into Observations. The compiled form is
     /// cached until the spec's digest changes.
-    fn mapping(&self, uid: &IngestorUid) -> Option<Mapping> {
+    fn current_mapping(&self, uid: &IngestorUid) -> Option<Mapping> {
         let spec = self.journal.spec_in_force(uid)?;
-        let mut cache = self.memory.cache.lock();
+        let mut cache = self.state.cache.lock();
         let cached = cache.mappings.get(uid);
         if let Some(current) = cached.filter(|mapping| mapping.digest == spec.digest) {
             return Some(current.clone());
@@ -295,16 +301,16 @@ impl Page {
 
     /// Returns `namespace/name` of an Ingestor, or its UID if the journal has no spec of it.
     fn ingestor_name(&self, uid: &IngestorUid) -> String {
-        let mapping = self.mapping(uid);
+        let mapping = self.current_mapping(uid);
         mapping.map_or_else(|| uid.to_string(), |mapping| mapping.name.to_string())
     }
 
     /// Runs the Ingestor's mapping on a stored event, to show which Observations it gives. Returns `None` if the
     /// mapping is unknown, doesn't compile, or has changed since the event was accepted.
-    fn decide_again(&self, record: &Record) -> Option<Decision> {
-        let mapping = self.mapping(&record.event.ingestor)?;
-        let is_same = mapping.digest == record.event.spec;
-        Some(mapping.compiled.filter(|_| is_same)?.decide(record))
+    fn rerun_mapping(&self, record: &Record) -> Option<Decision> {
+        let mapping = self.current_mapping(&record.event.ingestor)?;
+        let is_unchanged = mapping.digest == record.event.spec;
+        Some(mapping.compiled.filter(|_| is_unchanged)?.decide(record))
     }
 
     /// Returns the row that says what became of a recent event. The row is cached with the event until its progress
@@ -326,10 +332,10 @@ impl Page {
         if let (Some((row, _)), Progress::Waits) = (&entry.row, progress) {
             return row.clone();
         }
-        let decision = entry.kept.has_payload.then(|| self.decide_again(record));
-        let row = rows::row(progress, decision.flatten().as_ref());
+        let decision = entry.kept.has_payload.then(|| self.rerun_mapping(record));
+        let row = rows::event_row(progress, decision.flatten().as_ref());
         let is_final = progress != Progress::Waits;
-        self.recent.show(entry.id, row.clone(), is_final);
+        self.recent.cache_row(entry.id, row.clone(), is_final);
         row
     }
 
@@ -338,8 +344,10 @@ impl Page {
     fn list_row(&self, entry: &Entry) -> ListRow {
         let mut row = self.result_row(entry);
         if !entry.kept.is_repeat {
-            let cache = self.memory.cache.lock();
-            cache.letters.correct_row(&mut row, entry.kept.record.id);
+            let cache = self.state.cache.lock();
+            cache
+                .dead_letters
+                .mark_row_if_failed(&mut row, entry.kept.record.id);
         }
         ListRow {
             id: entry.id.to_string(),
@@ -352,23 +360,23 @@ impl Page {
 
     /// Refreshes the cache of dead letters from the journal, unless a scan has finished a short time ago. A long scan
     /// is spread over several HTTP requests. Returns at once if another request is scanning.
-    async fn scan_letters(&self) {
-        let Ok(mut scan) = self.memory.letter_scan.try_lock() else {
+    async fn scan_dead_letters(&self) {
+        let Ok(mut scan) = self.state.letter_scan.try_lock() else {
             return;
         };
         let request_start = self.clock.instant();
         if !scan.is_due(request_start) {
             return;
         }
-        let letters = loop {
+        let dead_letters = loop {
             let batch = self.journal.letters(scan.cursor, letters::BATCH_SIZE).await;
             let now = self.clock.instant();
-            if let ControlFlow::Break(letters) = scan.add_batch(batch, request_start, now) {
-                break letters;
+            if let ControlFlow::Break(dead_letters) = scan.add_batch(batch, request_start, now) {
+                break dead_letters;
             }
         };
-        if let Some(letters) = letters {
-            self.memory.cache.lock().letters = letters;
+        if let Some(dead_letters) = dead_letters {
+            self.state.cache.lock().dead_letters = dead_letters;
         }
     }
 
@@ -376,36 +384,37 @@ impl Page {
     fn endpoints(&self) -> Vec<Endpoint> {
         let now = self.clock.now();
         let tallies: HashMap<_, _> = self.journal.tallies().into_iter().collect();
-        let facts: HashMap<_, _> = self.facts.all().into_iter().collect();
+        let facts: HashMap<_, _> = self.fact_source.all().into_iter().collect();
         let uids: HashSet<&IngestorUid> = tallies.keys().chain(facts.keys()).collect();
         let mut endpoints = Vec::new();
         let mut backlogs = HashMap::new();
         for uid in uids {
             let name = self.ingestor_name(uid);
             let tally = tallies.get(uid).copied().unwrap_or_default();
-            let cache = self.memory.cache.lock();
+            let cache = self.state.cache.lock();
             if tally.backlog > 0 {
                 // A backlog is (start time, processed count at which the events that waited then are done). Once that
                 // count is reached, a new backlog begins with the events that wait now.
                 let previous = cache.backlogs.get(uid).copied();
                 let processed = processed_count(&tally);
-                let ongoing = previous.filter(|(_, done_at)| processed < *done_at);
+                let ongoing = previous.filter(|(_, target_count)| processed < *target_count);
                 let backlog = ongoing.unwrap_or((now, processed + tally.backlog));
                 backlogs.insert(uid.clone(), backlog);
             }
-            let letters = cache.letters.count_and_oldest(uid);
+            let dead_letters = cache.dead_letters.count_and_oldest(uid);
             let facts = facts.get(uid);
             endpoints.push(Endpoint {
                 name,
                 tally,
                 refused: facts.map_or_else(Vec::new, |facts| facts.refused_requests.clone()),
                 backlog_since: backlogs.get(uid).map(|(since, _)| *since),
-                writes_held: facts.and_then(|facts| facts.writes_held.clone()),
-                letter_count: letters.map_or(0, |(count, _)| *count),
-                oldest_letter: letters.map(|(_, first)| (first.at, first.letter.message.clone())),
+                blocked_reason: facts.and_then(|facts| facts.writes_held.clone()),
+                dead_letter_count: dead_letters.map_or(0, |(count, _)| *count),
+                oldest_dead_letter: dead_letters
+                    .map(|(_, oldest)| (oldest.at, oldest.letter.message.clone())),
             });
         }
-        self.memory.cache.lock().backlogs = backlogs;
+        self.state.cache.lock().backlogs = backlogs;
         endpoints
     }
 }
@@ -438,11 +447,11 @@ fn refusal_rows(endpoint: &Endpoint) -> impl Iterator<Item = ListRow> {
 
 /// Returns the web page's row for a dead letter whose event is too old or too large to be among the recent events. A
 /// row shows its result as "`word`: `rest`", and its `facts` once the user opens it.
-fn dead_letter_row(ingestor: String, letter: LetterSummary) -> ListRow {
-    let failure = letter.letter;
+fn dead_letter_row(ingestor: String, dead_letter: LetterSummary) -> ListRow {
+    let failure = dead_letter.letter;
     ListRow {
-        id: LetterName(letter.id).to_string(),
-        at: letter.accepted_at.0,
+        id: LetterName(dead_letter.id).to_string(),
+        at: dead_letter.accepted_at.0,
         ingestor,
         row: Row {
             event: String::new(),
@@ -450,6 +459,6 @@ fn dead_letter_row(ingestor: String, letter: LetterSummary) -> ListRow {
             word: "Not processed",
             rest: failure.message,
         },
-        facts: vec![("Event id", letter.event_id.to_string())],
+        facts: vec![("Event id", dead_letter.event_id.to_string())],
     }
 }

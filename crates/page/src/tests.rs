@@ -14,10 +14,10 @@ use ops::recent::{Kind, Recent, RecentEvent};
 use serde_json::{Value, json};
 
 use crate::{
-    letters::{BATCH_SIZE, Letters, Scan},
-    needs::{Endpoint, Urgency, needs},
-    rows::{Progress, row},
-    trial::{attempt, mapping_text},
+    letters::{BATCH_SIZE, DeadLetterScan, DeadLetters},
+    needs::{Endpoint, Urgency, headline_and_problems},
+    rows::{Progress, event_row},
+    trial::{dry_run, mapping_text},
 };
 
 const NOON: Millis = Millis(1_797_854_400_000);
@@ -118,7 +118,7 @@ fn a_row_says_what_became_of_the_event() {
     let (mapping, events) = (mapping(), events());
     let ended = |index: usize, end| {
         let decision = mapping.decide(&events[index].1);
-        row(Progress::Ended(end), Some(&decision))
+        event_row(Progress::Ended(end), Some(&decision))
     };
     let made = ended(1, End::Observed);
     assert_eq!((made.kind, &*made.rest), (Kind::Made, "high, po_1"));
@@ -129,7 +129,7 @@ fn a_row_says_what_became_of_the_event() {
     assert_eq!((dead.kind, dead.word), (Kind::Bad, "Not processed"));
     assert!(dead.rest.contains("category"), "{}", dead.rest);
     // Without a decision nobody knows the end.
-    assert_eq!(row(Progress::ResultExpired, None).word, "Processed");
+    assert_eq!(event_row(Progress::ResultExpired, None).word, "Processed");
 }
 
 fn letter(ingestor: &str, position: u64, replayed: bool) -> LetterSummary {
@@ -154,14 +154,18 @@ fn letter(ingestor: &str, position: u64, replayed: bool) -> LetterSummary {
 
 #[test]
 fn keeps_newest_and_quiet_letters() {
-    let mut letters = Letters::default();
+    let mut letters = DeadLetters::default();
     for position in 0..40 {
         letters.add(letter("quiet", position, false));
     }
     for position in 40..2_000 {
         letters.add(letter("busy", position, false));
     }
-    let positions: Vec<_> = letters.all().iter().map(|one| one.id.record).collect();
+    let positions: Vec<_> = letters
+        .unreplayed()
+        .iter()
+        .map(|one| one.id.record)
+        .collect();
     let first: Vec<_> = (0..=40).map(id).collect();
     assert_eq!(positions[..41], first);
     assert_eq!((positions.len(), positions.last()), (502, Some(&id(1_999))));
@@ -174,7 +178,7 @@ fn keeps_newest_and_quiet_letters() {
 #[test]
 fn slow_scan_continues_in_next_request() {
     let clock = ManualClock::at(NOON);
-    let mut scan = Scan::default();
+    let mut scan = DeadLetterScan::default();
     let next = |from: u64| -> Vec<_> {
         let positions = (from..).take(BATCH_SIZE);
         positions.map(|at| letter("a", at, false)).collect()
@@ -186,7 +190,7 @@ fn slow_scan_continues_in_next_request() {
     else {
         panic!("the request reads on, or the page shows nothing");
     };
-    assert_eq!(known.all().len(), 2 * BATCH_SIZE);
+    assert_eq!(known.unreplayed().len(), 2 * BATCH_SIZE);
 
     let start = clock.instant();
     assert!(scan.is_due(start) && scan.cursor > Some(letter("a", 1_000, false).id));
@@ -194,21 +198,21 @@ fn slow_scan_continues_in_next_request() {
     else {
         panic!("the reading doesn't end");
     };
-    assert_eq!(all.all().len(), 2 * BATCH_SIZE + 1);
+    assert_eq!(all.unreplayed().len(), 2 * BATCH_SIZE + 1);
     assert!(scan.cursor.is_none() && !scan.is_due(start + Duration::from_secs(19)));
     assert!(scan.is_due(start + Duration::from_secs(20)));
 }
 
 #[test]
 fn the_row_of_a_dead_letter_has_its_reason() {
-    let mut letters = Letters::default();
+    let mut letters = DeadLetters::default();
     letters.add(letter("a", 1, false));
     letters.add(letter("a", 2, true));
     let decision = mapping().decide(&events()[1].1);
     let corrected = |position| {
         // The rules make an Observation of the event, but the API server has refused it.
-        let mut row = row(Progress::ResultExpired, Some(&decision));
-        letters.correct_row(&mut row, id(position));
+        let mut row = event_row(Progress::ResultExpired, Some(&decision));
+        letters.mark_row_if_failed(&mut row, id(position));
         (row.kind, row.word, row.rest)
     };
     let reason = "refused 1".to_owned();
@@ -243,7 +247,7 @@ fn most_urgent_need_comes_first() {
             name: "demo/slow".to_owned(),
             tally: tally(None),
             backlog_since: Some(Millis(NOON.0 - 20_000)),
-            writes_held: Some("the cluster has 500 Observations".to_owned()),
+            blocked_reason: Some("the cluster has 500 Observations".to_owned()),
             ..Endpoint::default()
         },
         Endpoint {
@@ -253,7 +257,7 @@ fn most_urgent_need_comes_first() {
             ..Endpoint::default()
         },
     ];
-    let (headline, lines) = needs(&endpoints, NOON, Duration::from_hours(24));
+    let (headline, lines) = headline_and_problems(&endpoints, NOON, Duration::from_hours(24));
     assert_eq!(headline, "Requests to security/falco are refused.");
     let [act, waits] = &lines[..] else {
         panic!("{lines:?}")
@@ -263,7 +267,10 @@ fn most_urgent_need_comes_first() {
     assert_eq!(waits.ingestor, "demo/slow");
     let cause = "on disk: the cluster has 500 Observations";
     assert!(waits.detail.ends_with(cause), "{waits:?}");
-    assert_eq!(needs(&[], NOON, Duration::ZERO).0, "Nothing needs you.");
+    assert_eq!(
+        headline_and_problems(&[], NOON, Duration::ZERO).0,
+        "Nothing needs you."
+    );
 }
 
 #[test]
@@ -271,7 +278,7 @@ fn changed_mapping_shows_values_by_line() {
     let (mapping, events) = (mapping(), events());
     let clock = ManualClock::at(NOON);
     let text = mapping_text(mapping.spec());
-    let same = attempt(&text, &mapping, &events, "", &clock);
+    let same = dry_run(&text, &mapping, &events, "", &clock);
     assert!(same.is_in_force, "{text}\n{same:?}");
     let words: Vec<_> = same.cases.iter().map(|case| case.after).collect();
     assert_eq!(words, ["fails", "works", "filtered"]);
@@ -279,7 +286,7 @@ fn changed_mapping_shows_values_by_line() {
     assert!(errors.any(|error| error.text.contains("area")), "{same:?}");
 
     let text = text.replace("body.area", "body.?area.orValue('cost')");
-    let changed = attempt(&text, &mapping, &events, "0", &clock);
+    let changed = dry_run(&text, &mapping, &events, "0", &clock);
     let case = &changed.cases[0];
     assert_eq!((case.before, case.after), ("fails", "works"));
     // The value stands beside the first line within the field.
@@ -296,7 +303,7 @@ fn mistake_has_its_line() {
     let mapping = mapping();
     let clock = ManualClock::at(NOON);
     let text = mapping_text(mapping.spec());
-    let mistakes = |text: &str| attempt(text, &mapping, &[], "", &clock).mistakes;
+    let mistakes = |text: &str| dry_run(text, &mapping, &[], "", &clock).mistakes;
     for (from, to, named) in [
         ("filters:", "filtres:", "filtres"),
         ("body.area", "body.", "category"),

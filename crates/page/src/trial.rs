@@ -16,7 +16,7 @@ use serde_json::{Map, Value};
 const TIME_LIMIT: Duration = Duration::from_millis(500);
 
 /// Parts of an Ingestor's `spec` that users can change on the page to try them.
-const PARTS: [&str; 4] = ["explode", "normalize", "filters", "dedup"];
+const MAPPING_KEYS: [&str; 4] = ["explode", "normalize", "filters", "dedup"];
 
 /// A mistake in the text of a changed mapping.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -67,14 +67,14 @@ pub struct Outcome {
 #[must_use]
 pub fn mapping_text(spec: &DecisionSpec) -> String {
     let yaml = serde_saphyr::to_string(spec).unwrap_or_default();
-    let (mut text, mut is_part) = (String::new(), false);
+    let (mut text, mut in_mapping) = (String::new(), false);
     for line in yaml.lines() {
         // Only a top-level key begins with a letter. Nested lines begin with a space or a dash.
         if line.starts_with(|first: char| first.is_ascii_alphabetic()) {
-            let name = line.split(':').next().unwrap_or_default();
-            is_part = PARTS.contains(&name);
+            let key = line.split(':').next().unwrap_or_default();
+            in_mapping = MAPPING_KEYS.contains(&key);
         }
-        if is_part {
+        if in_mapping {
             text.push_str(line);
             text.push('\n');
         }
@@ -85,14 +85,14 @@ pub fn mapping_text(spec: &DecisionSpec) -> String {
 /// Dry-runs the edited mapping `text` on `events`, and compares each result with that of the mapping in force. For the
 /// event whose id is `chosen`, or else for the first, it also returns the value that each line of the mapping gives.
 #[must_use]
-pub fn attempt(
+pub fn dry_run(
     text: &str,
     in_force: &Compiled,
     events: &[(String, Record)],
     chosen: &str,
     clock: &dyn Clock,
 ) -> Outcome {
-    let (document, changed) = match compile(text, in_force.spec()) {
+    let (document, edited) = match compile(text, in_force.spec()) {
         Ok(compiled) => compiled,
         Err(mistakes) => {
             return Outcome {
@@ -102,7 +102,7 @@ pub fn attempt(
         }
     };
     let mut outcome = Outcome {
-        is_in_force: changed.spec() == in_force.spec(),
+        is_in_force: edited.spec() == in_force.spec(),
         ..Outcome::default()
     };
     let started_at = clock.instant();
@@ -112,7 +112,7 @@ pub fn attempt(
             outcome.left_out = events.len() - index;
             break;
         }
-        let (before, after) = (in_force.decide(record), changed.decide(record));
+        let (before, after) = (in_force.decide(record), edited.decide(record));
         let mut items = after.items.iter().chain(&before.items);
         let event_type = items.find_map(|item| match item {
             Verdict::Write(item) => Some(item.spec.event_type.clone()),
@@ -144,17 +144,23 @@ fn compile(text: &str, in_force: &DecisionSpec) -> Result<(Document, Compiled), 
         let count = documents.len();
         mistake(None, format!("the text has {count} mappings, not one"))
     })?;
-    let parts = document.object.as_object().cloned().unwrap_or_default();
-    if let Some(name) = parts.keys().find(|name| !PARTS.contains(&name.as_str())) {
-        let why = format!("{name} is no part of a mapping: {}", PARTS.join(", "));
+    let edited_keys = document.object.as_object().cloned().unwrap_or_default();
+    if let Some(name) = edited_keys
+        .keys()
+        .find(|name| !MAPPING_KEYS.contains(&name.as_str()))
+    {
+        let why = format!(
+            "{name} is no part of a mapping: {}",
+            MAPPING_KEYS.join(", ")
+        );
         return Err(mistake(document.line(&format!(".{name}")), why));
     }
     let spec = serde_json::to_value(in_force).unwrap_or_default();
     let mut spec = spec.as_object().cloned().unwrap_or_default();
-    spec.retain(|name, _| !PARTS.contains(&name.as_str()));
+    spec.retain(|name, _| !MAPPING_KEYS.contains(&name.as_str()));
     // An empty `dedup` applies unless the text has one.
     spec.insert("dedup".to_owned(), Value::Object(Map::new()));
-    spec.extend(parts);
+    spec.extend(edited_keys);
     let spec = serde_json::from_value(Value::Object(spec));
     let spec = spec.map_err(|error| mistake(None, error.to_string()))?;
     let compiled = Compiled::new(spec).map_err(|errors| {
@@ -184,7 +190,7 @@ fn result_word(decision: &Decision) -> &'static str {
 /// Adds to `outcome` the Observation of one event, and a value or error for each line of the mapping. Of an event with
 /// several items, it takes the first that fails, or else the first that becomes an Observation.
 fn explain_event(outcome: &mut Outcome, document: &Document, decision: &Decision) {
-    let mut add = |path: &str, text: String, is_error| {
+    let mut annotate_line = |path: &str, text: String, is_error| {
         let line = document.line(path);
         outcome.values.extend(line.map(|line| LineValue {
             line,
@@ -194,7 +200,7 @@ fn explain_event(outcome: &mut Outcome, document: &Document, decision: &Decision
     };
     for error in &decision.errors {
         let is_error = true;
-        add(&error.field, error.message.clone(), is_error);
+        annotate_line(&error.field, error.message.clone(), is_error);
     }
     let item = decision.items.iter().min_by_key(|item| match item {
         Verdict::Dead(_) => 0,
@@ -209,10 +215,10 @@ fn explain_event(outcome: &mut Outcome, document: &Document, decision: &Decision
             let fields = serde_json::to_value(&item.spec).unwrap_or_default();
             let is_error = false;
             for (name, value) in fields.as_object().into_iter().flatten() {
-                add(&format!("normalize.{name}"), display_value(value), is_error);
+                annotate_line(&format!("normalize.{name}"), display_value(value), is_error);
                 for (inner, value) in value.as_object().into_iter().flatten() {
                     let path = format!("normalize.{name}.{inner}");
-                    add(&path, display_value(value), is_error);
+                    annotate_line(&path, display_value(value), is_error);
                 }
             }
             serde_saphyr::to_string(&item.spec).unwrap_or_default()

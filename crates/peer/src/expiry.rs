@@ -13,7 +13,7 @@ pub fn ends(certificate: &CertificateDer<'_>) -> Option<i64> {
 /// Returns the earliest expiry in a certificate chain, in seconds since the Unix epoch. From then on, the chain is
 /// refused.
 #[must_use]
-pub fn first<'c>(chain: impl IntoIterator<Item = &'c CertificateDer<'c>>) -> Option<i64> {
+pub fn earliest<'c>(chain: impl IntoIterator<Item = &'c CertificateDer<'c>>) -> Option<i64> {
     chain.into_iter().filter_map(ends).min()
 }
 
@@ -25,3 +25,7 @@ pub fn has_key(pem: &str, public_key: &[u8]) -> bool {
             .is_ok_and(|(_, certificate)| certificate.public_key().raw == public_key)
     })
 }
+
+/// Name of [`earliest`] in earlier releases.
+#[doc(hidden)]
+pub use earliest as first;

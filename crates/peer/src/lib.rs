@@ -33,7 +33,7 @@ mod verify;
 
 pub use connect::{ConnectError, connect, dial, open};
 pub use identity::{Expected, PeerIdentity, Role};
-pub use region::{Region, alike};
+pub use region::{Region, pairs_sharing_ca};
 pub use serve::{Allowed, Bounds, serve, serve_changing};
 pub use tls::{Credentials, Files};
 
@@ -42,3 +42,7 @@ pub use tls::{Credentials, Files};
 pub mod told {
     pub use crate::log_once::LogOnce as Told;
 }
+
+/// Name of [`pairs_sharing_ca`] in earlier releases.
+#[doc(hidden)]
+pub use pairs_sharing_ca as alike;

@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// TLS handshakes in progress, oldest first, each with the handle that ends it.
 #[derive(Debug)]
-pub(super) struct Pending<T> {
+pub(super) struct PendingHandshakes<T> {
     handshakes: VecDeque<(IpAddr, T)>,
 }
 
-impl<T> Pending<T> {
+impl<T> PendingHandshakes<T> {
     pub(super) const fn new() -> Self {
         Self {
             handshakes: VecDeque::new(),
@@ -60,8 +60,8 @@ mod tests {
         Ipv4Addr::new(10, 0, 0, last).into()
     }
 
-    fn pending(of: &[u8]) -> Pending<usize> {
-        let mut pending = Pending::new();
+    fn pending(of: &[u8]) -> PendingHandshakes<usize> {
+        let mut pending = PendingHandshakes::new();
         for (number, last) in of.iter().enumerate() {
             pending.push(address(*last), number);
         }

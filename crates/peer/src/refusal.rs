@@ -49,12 +49,12 @@ with_names! {
 #[derive(Clone, Debug, thiserror::Error)]
 pub(super) enum UnexpectedPeer {
     #[error("the certificate names {identity}, which is {}", describe(*.mismatch))]
-    Other {
+    WrongIdentity {
         identity: String,
         mismatch: Mismatch,
     },
     #[error("the certificate names nobody of a fleet")]
-    Nobody(#[source] NotAnIdentity),
+    NoIdentity(#[source] NotAnIdentity),
 }
 
 fn describe(mismatch: Mismatch) -> &'static str {
@@ -92,8 +92,8 @@ impl Reason {
             | CertificateError::NotValidYet
             | CertificateError::NotValidYetContext { .. } => Self::Expired,
             CertificateError::Other(other) => match other.0.downcast_ref() {
-                Some(UnexpectedPeer::Nobody(_)) => Self::NotAnIdentity,
-                Some(UnexpectedPeer::Other { mismatch, .. }) => (*mismatch).into(),
+                Some(UnexpectedPeer::NoIdentity(_)) => Self::NotAnIdentity,
+                Some(UnexpectedPeer::WrongIdentity { mismatch, .. }) => (*mismatch).into(),
                 None => Self::BadCertificate,
             },
             _ => Self::BadCertificate,

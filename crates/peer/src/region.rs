@@ -63,7 +63,7 @@ pub(super) fn roots(regions: &[Region]) -> Arc<RootCertStore> {
 
 /// Returns the pairs of regions that share a certificate authority. A gateway of one could then pose as a gateway
 /// of the other.
-pub fn alike(regions: &[Region]) -> Vec<[Arc<str>; 2]> {
+pub fn pairs_sharing_ca(regions: &[Region]) -> Vec<[Arc<str>; 2]> {
     let pairs = regions.iter().enumerate().flat_map(|(index, first)| {
         let later = regions.iter().skip(index + 1);
         later.map(move |second| (first, second))
@@ -92,6 +92,6 @@ mod tests {
         });
         let regions = [("eu", &first), ("us", &second), ("asia", &first)];
         let regions = regions.map(|(name, ca)| Region::read(name, ca).unwrap());
-        assert_eq!(alike(&regions), [["eu", "asia"].map(Arc::from)]);
+        assert_eq!(pairs_sharing_ca(&regions), [["eu", "asia"].map(Arc::from)]);
     }
 }

@@ -30,7 +30,7 @@ use tracing::{debug, error, warn};
 
 use super::{
     identity::{Expected, PeerIdentity},
-    pending::Pending,
+    pending::PendingHandshakes,
     refusal::Reason,
     tls::Credentials,
     verify,
@@ -41,7 +41,7 @@ use base::{tasks::Tasks, with_defaults};
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Time that open gRPC streams of peers have to end by themselves when the process stops.
-const GRACE: Duration = Duration::from_secs(1);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
 /// Interval at which a peer's connection is pinged, and the time for the response. A peer that vanishes without
 /// closing the connection is noticed within twice this time.
@@ -130,7 +130,7 @@ pub fn serve_changing(
         credentials,
         allowed,
         bounds,
-        slots: Arc::new(Semaphore::new(bounds.connections)),
+        connection_permits: Arc::new(Semaphore::new(bounds.connections)),
         abort: abort.clone(),
     };
     let accepting = acceptor.run(listener, accepted, stop.clone());
@@ -148,7 +148,7 @@ pub fn serve_changing(
             result = &mut serving => result,
             () = async {
                 stop.cancelled().await;
-                tokio::time::sleep(GRACE).await;
+                tokio::time::sleep(SHUTDOWN_GRACE).await;
             } => {
                 abort.cancel();
                 serving.await
@@ -167,7 +167,7 @@ struct Acceptor {
     credentials: Arc<Credentials>,
     allowed: Allowed,
     bounds: Bounds,
-    slots: Arc<Semaphore>,
+    connection_permits: Arc<Semaphore>,
     abort: CancellationToken,
 }
 
@@ -175,7 +175,7 @@ struct Acceptor {
 #[derive(Debug)]
 struct Handshakes {
     tasks: JoinSet<()>,
-    pending: Pending<AbortHandle>,
+    pending: PendingHandshakes<AbortHandle>,
 }
 
 impl Handshakes {
@@ -199,12 +199,12 @@ impl Acceptor {
     async fn run(
         self,
         listener: TcpListener,
-        accepted: mpsc::Sender<Accepted>,
+        accepted: mpsc::Sender<PeerConnection>,
         stop: CancellationToken,
     ) {
         let mut handshakes = Handshakes {
             tasks: JoinSet::new(),
-            pending: Pending::new(),
+            pending: PendingHandshakes::new(),
         };
         loop {
             tokio::select! {
@@ -227,11 +227,11 @@ impl Acceptor {
         &self,
         socket: TcpStream,
         peer: SocketAddr,
-        accepted: &mpsc::Sender<Accepted>,
+        accepted: &mpsc::Sender<PeerConnection>,
         handshakes: &mut Handshakes,
     ) {
         let address = peer.ip().to_canonical();
-        let Ok(permit) = Arc::clone(&self.slots).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(&self.connection_permits).try_acquire_owned() else {
             self.refuse(address, Reason::Crowded, None);
             return;
         };
@@ -261,14 +261,14 @@ impl Acceptor {
         socket: TcpStream,
         peer: IpAddr,
         permit: OwnedSemaphorePermit,
-    ) -> Option<Accepted> {
+    ) -> Option<PeerConnection> {
         // Messages are small and complete: waiting for more to send would only delay them.
         if let Err(error) = socket.set_nodelay(true) {
             debug!(%error, "TCP_NODELAY not set");
         }
         let admission = self.allowed.0.load_full();
         let tls = self.credentials.server_config(&admission.expected);
-        let (config, issuer) = tls
+        let (config, issuer_region) = tls
             .inspect_err(|error| self.refuse(peer, Reason::BadCertificate, Some(error)))
             .ok()?;
         let handshake = TlsAcceptor::from(config).accept(socket);
@@ -288,11 +288,11 @@ impl Acceptor {
             self.refuse(peer, Reason::NotAnIdentity, None);
             return None;
         };
-        identity.region = issuer.get().cloned();
+        identity.region = issuer_region.get().cloned();
         let metrics = &self.credentials.metrics;
         metrics.accepted.inc();
         metrics.connections.inc();
-        Some(Accepted {
+        Some(PeerConnection {
             stream,
             identity,
             abort_signals: [self.abort.clone(), admission.revoked.clone()]
@@ -349,7 +349,7 @@ impl Drop for ConnectionSlot {
 }
 
 /// Connection of a peer whose certificate was verified.
-struct Accepted {
+struct PeerConnection {
     stream: TlsStream<TcpStream>,
     identity: PeerIdentity,
     /// Signals that end the connection: the process stops and the grace is over, or an authority is revoked.
@@ -357,7 +357,7 @@ struct Accepted {
     _slot: ConnectionSlot,
 }
 
-impl Accepted {
+impl PeerConnection {
     /// Returns whether the connection must end, because the process stops or a certificate authority was revoked.
     fn is_aborted(&mut self, context: &mut Context<'_>) -> bool {
         let mut abort = self.abort_signals.iter_mut();
@@ -365,7 +365,7 @@ impl Accepted {
     }
 }
 
-impl Connected for Accepted {
+impl Connected for PeerConnection {
     type ConnectInfo = PeerIdentity;
 
     fn connect_info(&self) -> PeerIdentity {
@@ -373,7 +373,7 @@ impl Connected for Accepted {
     }
 }
 
-impl AsyncRead for Accepted {
+impl AsyncRead for PeerConnection {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -386,7 +386,7 @@ impl AsyncRead for Accepted {
     }
 }
 
-impl AsyncWrite for Accepted {
+impl AsyncWrite for PeerConnection {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

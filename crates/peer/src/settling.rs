@@ -22,23 +22,35 @@ enum RefusedFiles {
 pub struct Settling {
     /// Number of checks in a row that found unusable certificate files.
     failed_checks: u32,
-    refused: RefusedFiles,
+    last_logged: RefusedFiles,
 }
 
 impl Settling {
     /// Records that a check found the certificate files unchanged, or the new ones usable.
-    pub fn settled(&mut self) {
+    pub fn reset(&mut self) {
         *self = Self::default();
     }
 
     /// Records that a check found unusable certificate files. `digest` is the digest of their content; `None`: they
     /// can't even be read. Returns whether to log this: after the third such check in a row, and only once for the
     /// same content.
-    pub fn refuses(&mut self, digest: Option<Digest>) -> bool {
+    pub fn record_unusable(&mut self, digest: Option<Digest>) -> bool {
         self.failed_checks = self.failed_checks.saturating_add(1);
         let digest = digest.map_or(RefusedFiles::Unreadable, RefusedFiles::Content);
         self.failed_checks >= CHECKS_BEFORE_REFUSAL
-            && std::mem::replace(&mut self.refused, digest) != digest
+            && std::mem::replace(&mut self.last_logged, digest) != digest
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Settling {
+    pub fn refuses(&mut self, digest: Option<Digest>) -> bool {
+        self.record_unusable(digest)
+    }
+
+    pub fn settled(&mut self) {
+        self.reset();
     }
 }
 
@@ -49,11 +61,13 @@ mod tests {
     #[test]
     fn only_lasting_failure_is_logged_once() {
         let mut files = Settling::default();
-        assert!(!files.refuses(Some([1; 32])));
-        assert!(!files.refuses(None));
-        files.settled();
-        let logged: Vec<bool> = (0..5).map(|_| files.refuses(Some([2; 32]))).collect();
+        assert!(!files.record_unusable(Some([1; 32])));
+        assert!(!files.record_unusable(None));
+        files.reset();
+        let logged: Vec<bool> = (0..5)
+            .map(|_| files.record_unusable(Some([2; 32])))
+            .collect();
         assert_eq!(logged, [false, false, true, false, false]);
-        assert!(files.refuses(Some([3; 32])), "another content");
+        assert!(files.record_unusable(Some([3; 32])), "another content");
     }
 }

@@ -91,7 +91,7 @@ pub enum Error {
 }
 
 /// Contents of the certificate files for connections to peers.
-struct Contents {
+struct PemContents {
     ca: Vec<u8>,
     certificate: Vec<u8>,
     key: Zeroizing<Vec<u8>>,
@@ -99,7 +99,7 @@ struct Contents {
 
 /// Parsed contents of the certificate files for connections to peers.
 #[derive(Debug)]
-struct Material {
+struct KeyMaterial {
     identity: PeerIdentity,
     roots: Arc<RootCertStore>,
     chain: Vec<CertificateDer<'static>>,
@@ -112,13 +112,13 @@ struct Material {
 pub struct Credentials {
     files: Files,
     provider: Arc<CryptoProvider>,
-    current: ArcSwap<Material>,
+    current: ArcSwap<KeyMaterial>,
     initial_digest: [u8; 32],
     pub(super) metrics: Metrics,
     logged: LogOnce<Reason>,
 }
 
-impl Contents {
+impl PemContents {
     /// Reads the certificate files on another thread, in one go, because this is done each second.
     async fn read(files: &Files) -> Result<Self, Error> {
         let files = files.clone();
@@ -150,7 +150,7 @@ impl Contents {
         digest.finalize().into()
     }
 
-    fn parse(&self, files: &Files) -> Result<Material, Error> {
+    fn parse(&self, files: &Files) -> Result<KeyMaterial, Error> {
         let roots = roots(&files.ca, &self.ca)?;
         let chain = certificates(&files.certificate, &self.certificate, "certificate")?;
         let leaf = chain
@@ -162,7 +162,7 @@ impl Contents {
         })?;
         let key = PrivateKeyDer::from_pem_slice(&self.key)
             .map_err(|error| pem_error(&files.key, "key", error.to_string()))?;
-        Ok(Material {
+        Ok(KeyMaterial {
             identity,
             roots: Arc::new(roots),
             chain,
@@ -218,7 +218,7 @@ impl Credentials {
     /// Reads the certificate files for connections to peers, and registers metrics of these connections in
     /// `registry`.
     pub async fn load(files: Files, registry: &Registry) -> Result<Arc<Self>, Error> {
-        let contents = Contents::read(&files).await?;
+        let contents = PemContents::read(&files).await?;
         let material = contents.parse(&files)?;
         let credentials = Self {
             provider: Arc::new(aws_lc_rs::default_provider()),
@@ -268,10 +268,10 @@ impl Credentials {
     /// Reads the certificate files, and uses them if they have changed and are valid. `settling` counts failed checks,
     /// because files that are only being replaced are unusable for a moment.
     async fn reload_if_changed(&self, active_digest: &mut [u8; 32], settling: &mut Settling) {
-        let contents = match Contents::read(&self.files).await {
+        let contents = match PemContents::read(&self.files).await {
             Ok(contents) => contents,
             Err(error) => {
-                if settling.refuses(None) {
+                if settling.record_unusable(None) {
                     self.log_unusable_files(&error);
                 }
                 return;
@@ -279,25 +279,25 @@ impl Credentials {
         };
         let digest = contents.digest();
         if *active_digest == digest {
-            settling.settled();
+            settling.reset();
             return;
         }
         match self.check_renewal(&contents) {
             Ok(material) => {
                 *active_digest = digest;
-                settling.settled();
+                settling.reset();
                 self.current.store(Arc::new(material));
                 self.metrics.reloads.inc();
                 self.update_expiry_metric();
                 info!(certificate = %self.files.certificate.display(), "peer certificate read again");
             }
-            Err(error) if settling.refuses(Some(digest)) => self.log_unusable_files(&error),
+            Err(error) if settling.record_unusable(Some(digest)) => self.log_unusable_files(&error),
             Err(_) => {}
         }
     }
 
     fn update_expiry_metric(&self) {
-        if let Some(expires_at) = expiry::first(&self.current.load().chain) {
+        if let Some(expires_at) = expiry::earliest(&self.current.load().chain) {
             self.metrics.expires_at.set(expires_at);
         }
     }
@@ -311,7 +311,7 @@ impl Credentials {
     }
 
     /// Parses changed certificate files, and checks that they are usable and name the same identity as before.
-    fn check_renewal(&self, contents: &Contents) -> Result<Material, Error> {
+    fn check_renewal(&self, contents: &PemContents) -> Result<KeyMaterial, Error> {
         let material = contents.parse(&self.files)?;
         let current = self.identity();
         if material.identity != current {
@@ -326,14 +326,14 @@ impl Credentials {
     }
 
     /// Checks that TLS connections can be accepted and opened with the certificates in `material`.
-    fn check_usable(&self, material: &Material) -> Result<(), Error> {
-        let anybody = Expected {
+    fn check_usable(&self, material: &KeyMaterial) -> Result<(), Error> {
+        let placeholder = Expected {
             roles: Vec::new(),
             pod: None,
             regions: None,
         };
-        self.build_server_config(material, &anybody)?;
-        self.build_client_config(material, &anybody).map(drop)
+        self.build_server_config(material, &placeholder)?;
+        self.build_client_config(material, &placeholder).map(drop)
     }
 
     /// Returns the TLS configuration for accepting one connection from a peer that is `expected`, with the
@@ -353,13 +353,13 @@ impl Credentials {
 
     fn build_server_config(
         &self,
-        material: &Material,
+        material: &KeyMaterial,
         expected: &Expected,
     ) -> Result<(Arc<ServerConfig>, Issuer), Error> {
         let (issuer, check) = (Issuer::default(), identity_check(material, expected));
         let verifier =
             ClientVerifier::new(&material.roots, &self.provider, check, Arc::clone(&issuer));
-        let verifier = verifier.map_err(|source| self.unusable(source.into()))?;
+        let verifier = verifier.map_err(|source| self.unusable_error(source.into()))?;
         let mut config = ServerConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(&[&TLS13])
             .and_then(|builder| {
@@ -367,7 +367,7 @@ impl Credentials {
                     .with_client_cert_verifier(Arc::new(verifier))
                     .with_single_cert(material.chain.clone(), material.key.clone_key())
             })
-            .map_err(|source| self.unusable(source.into()))?;
+            .map_err(|source| self.unusable_error(source.into()))?;
         // A resumed session would not verify the peer's certificate again, which may have expired
         // since.
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -378,7 +378,7 @@ impl Credentials {
 
     fn build_client_config(
         &self,
-        material: &Material,
+        material: &KeyMaterial,
         expected: &Expected,
     ) -> Result<Arc<ClientConfig>, Error> {
         let verifier = ServerVerifier {
@@ -397,14 +397,14 @@ impl Credentials {
                     .with_custom_certificate_verifier(Arc::new(verifier))
                     .with_client_auth_cert(material.chain.clone(), material.key.clone_key())
             })
-            .map_err(|source| self.unusable(source.into()))?;
+            .map_err(|source| self.unusable_error(source.into()))?;
         config.resumption = Resumption::disabled();
         config.enable_sni = false;
         config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Arc::new(config))
     }
 
-    fn unusable(&self, source: Box<dyn std::error::Error + Send + Sync>) -> Error {
+    fn unusable_error(&self, source: Box<dyn std::error::Error + Send + Sync>) -> Error {
         Error::Refused {
             certificate: self.files.certificate.clone(),
             key: self.files.key.clone(),
@@ -418,7 +418,7 @@ impl Credentials {
     }
 }
 
-fn identity_check(material: &Material, expected: &Expected) -> IdentityCheck {
+fn identity_check(material: &KeyMaterial, expected: &Expected) -> IdentityCheck {
     IdentityCheck {
         fleet: Arc::clone(&material.identity.fleet),
         expected: expected.clone(),

@@ -45,10 +45,10 @@ impl IdentityCheck {
             Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(unexpected))))
         };
         let peer =
-            identity(certificate).map_err(|error| tls_error(UnexpectedPeer::Nobody(error)))?;
+            identity(certificate).map_err(|error| tls_error(UnexpectedPeer::NoIdentity(error)))?;
         self.expected.check(&self.fleet, &peer).map_err(|mismatch| {
             let identity = peer.to_string();
-            tls_error(UnexpectedPeer::Other { identity, mismatch })
+            tls_error(UnexpectedPeer::WrongIdentity { identity, mismatch })
         })
     }
 }
@@ -66,7 +66,7 @@ pub(super) struct ClientVerifier {
     trusted: Vec<Authorities>,
     provider: Arc<CryptoProvider>,
     identities: IdentityCheck,
-    issuer: Issuer,
+    issuer_region: Issuer,
 }
 
 impl ClientVerifier {
@@ -96,7 +96,7 @@ impl ClientVerifier {
             trusted,
             provider: Arc::clone(provider),
             identities,
-            issuer,
+            issuer_region: issuer,
         })
     }
 }
@@ -121,7 +121,7 @@ impl ClientCertVerifier for ClientVerifier {
                     self.identities.check(end_entity)?;
                     if let Some(region) = region {
                         // It is set once: a handshake verifies one certificate.
-                        self.issuer.set(Arc::clone(region)).ok();
+                        self.issuer_region.set(Arc::clone(region)).ok();
                     }
                     return Ok(verified);
                 }

@@ -31,21 +31,21 @@ pub(super) fn hand_over_timeout(length: usize) -> Duration {
 /// Returns whether an event with a body of `length` bytes arrives so late that the sending gateway has timed out.
 /// `answer_age` is the age of the last probe response that the sender had from this gateway when it sent the event.
 #[must_use]
-pub(super) fn is_given_up(answer_age: Duration, length: usize) -> bool {
+pub(super) fn is_too_late(answer_age: Duration, length: usize) -> bool {
     answer_age > PROBE_INTERVAL + hand_over_timeout(length)
 }
 
 /// Health of a region, as far as this gateway knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RegionHealth {
-    Takes,
+    Accepting,
     /// The region says that it takes events, but was silent a moment ago. It is asked only if no other region takes
     /// the event.
-    Returning,
+    Recovering,
     /// The region answers, and takes no events.
-    Refuses,
+    Refusing,
     /// No gateway of the region answers the question whether the region takes events.
-    Silent,
+    Unresponsive,
 }
 
 /// Whether another region takes events, by its answers to the probes of this gateway.
@@ -54,7 +54,7 @@ pub(super) struct HealthTracker {
     /// When the oldest question was sent that the region has not answered yet. `None`: it has answered all.
     unanswered_since: Option<Instant>,
     /// When the region last answered again after it had been silent. `None`: it never was silent.
-    returned_at: Option<Instant>,
+    recovered_at: Option<Instant>,
     /// The region's last answer: whether it takes events, or why not.
     last_answer: Option<Result<(), String>>,
     /// Since when the region has refused events.
@@ -72,8 +72,8 @@ impl HealthTracker {
     /// earlier answer, it must answer for a while before it gets events again. The first answer of all is believed
     /// at once, because otherwise regions that are started together would wait for each other.
     pub(super) fn record_answer(&mut self, now: Instant, answer: Result<(), String>) {
-        if self.last_answer.is_some() && self.is_silent(now) {
-            self.returned_at = Some(now);
+        if self.last_answer.is_some() && self.is_unresponsive(now) {
+            self.recovered_at = Some(now);
         }
         self.unanswered_since = None;
         self.last_failure = None;
@@ -88,7 +88,7 @@ impl HealthTracker {
         self.last_failure = Some(reason);
     }
 
-    fn is_silent(&self, now: Instant) -> bool {
+    fn is_unresponsive(&self, now: Instant) -> bool {
         let since = self.unanswered_since;
         since.is_some_and(|since| now.saturating_duration_since(since) > PROBE_TIMEOUT)
     }
@@ -97,16 +97,20 @@ impl HealthTracker {
     /// [`RECOVERY_TIME`].
     #[must_use]
     pub(super) fn health(&self, now: Instant) -> RegionHealth {
-        match self.last_answer.as_ref().filter(|_| !self.is_silent(now)) {
-            None => return RegionHealth::Silent,
-            Some(Err(_)) => return RegionHealth::Refuses,
+        match self
+            .last_answer
+            .as_ref()
+            .filter(|_| !self.is_unresponsive(now))
+        {
+            None => return RegionHealth::Unresponsive,
+            Some(Err(_)) => return RegionHealth::Refusing,
             Some(Ok(())) => {}
         }
         let is_recent = |time| now.saturating_duration_since(time) < RECOVERY_TIME;
-        if self.returned_at.is_some_and(is_recent) {
-            RegionHealth::Returning
+        if self.recovered_at.is_some_and(is_recent) {
+            RegionHealth::Recovering
         } else {
-            RegionHealth::Takes
+            RegionHealth::Accepting
         }
     }
 
@@ -114,9 +118,9 @@ impl HealthTracker {
     #[must_use]
     pub(super) fn unavailable_for(&self, now: Instant) -> Option<Duration> {
         let since = match self.health(now) {
-            RegionHealth::Takes | RegionHealth::Returning => return None,
-            RegionHealth::Refuses => self.refusing_since,
-            RegionHealth::Silent => self.unanswered_since,
+            RegionHealth::Accepting | RegionHealth::Recovering => return None,
+            RegionHealth::Refusing => self.refusing_since,
+            RegionHealth::Unresponsive => self.unanswered_since,
         };
         Some(since.map_or(Duration::ZERO, |since| now.saturating_duration_since(since)))
     }
@@ -129,7 +133,7 @@ impl HealthTracker {
             None => what.to_owned(),
         };
         match &self.last_answer {
-            _ if self.is_silent(now) => Some(with_cause("it doesn't answer")),
+            _ if self.is_unresponsive(now) => Some(with_cause("it doesn't answer")),
             None => Some(with_cause("it has not answered yet")),
             Some(Err(reason)) => Some(reason.clone()),
             Some(Ok(())) => None,
@@ -146,10 +150,10 @@ mod tests {
     #[test]
     fn late_event_counts_as_given_up() {
         let after = Duration::from_millis;
-        assert!(!is_given_up(after(2_500), 1_000));
-        assert!(is_given_up(after(2_501), 1_000));
+        assert!(!is_too_late(after(2_500), 1_000));
+        assert!(is_too_late(after(2_501), 1_000));
         // A large body takes longer on its way, and is waited for as long.
-        assert!(!is_given_up(after(12_500), 10 * BYTES_PER_SECOND));
+        assert!(!is_too_late(after(12_500), 10 * BYTES_PER_SECOND));
         assert_eq!(hand_over_timeout(10 * BYTES_PER_SECOND), after(12_000));
     }
 
@@ -158,17 +162,17 @@ mod tests {
         let start = SystemClock.instant();
         let at = |millis| start + Duration::from_millis(millis);
         let mut health = HealthTracker::default();
-        assert_eq!(health.health(at(0)), RegionHealth::Silent);
+        assert_eq!(health.health(at(0)), RegionHealth::Unresponsive);
         health.record_probe(at(0));
         health.record_answer(at(5_000), Ok(()));
-        assert_eq!(health.health(at(5_000)), RegionHealth::Takes);
+        assert_eq!(health.health(at(5_000)), RegionHealth::Accepting);
         // Nobody asks, as while this process is paused: the region isn't to blame.
-        assert_eq!(health.health(at(60_000)), RegionHealth::Takes);
+        assert_eq!(health.health(at(60_000)), RegionHealth::Accepting);
 
         health.record_probe(at(60_000));
         health.record_probe(at(60_500));
-        assert_eq!(health.health(at(61_500)), RegionHealth::Takes);
-        assert_eq!(health.health(at(61_501)), RegionHealth::Silent);
+        assert_eq!(health.health(at(61_500)), RegionHealth::Accepting);
+        assert_eq!(health.health(at(61_501)), RegionHealth::Unresponsive);
         let why = |health: &HealthTracker, millis| health.refusal_reason(at(millis)).unwrap();
         assert_eq!(why(&health, 61_501), "it doesn't answer");
         health.record_failure("no route".to_owned());
@@ -179,18 +183,18 @@ mod tests {
             let now = at(second * 1_000);
             health.record_probe(now);
             health.record_answer(now, Ok(()));
-            assert_eq!(health.health(now), RegionHealth::Returning, "{second}");
+            assert_eq!(health.health(now), RegionHealth::Recovering, "{second}");
         }
-        assert_eq!(health.health(at(72_000)), RegionHealth::Takes);
+        assert_eq!(health.health(at(72_000)), RegionHealth::Accepting);
 
         assert_eq!(health.unavailable_for(at(72_000)), None);
         health.record_answer(at(73_000), Err("drained".to_owned()));
         health.record_answer(at(73_500), Err("drained".to_owned()));
         assert_eq!(why(&health, 73_500), "drained");
-        assert_eq!(health.health(at(73_500)), RegionHealth::Refuses);
+        assert_eq!(health.health(at(73_500)), RegionHealth::Refusing);
         let away = Duration::from_secs(1);
         assert_eq!(health.unavailable_for(at(74_000)), Some(away));
         health.record_answer(at(74_000), Ok(()));
-        assert_eq!(health.health(at(74_000)), RegionHealth::Takes);
+        assert_eq!(health.health(at(74_000)), RegionHealth::Accepting);
     }
 }

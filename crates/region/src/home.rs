@@ -11,9 +11,9 @@ use super::health::RegionHealth;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step<'o> {
     /// Another region, to which the event is handed over.
-    Ask(&'o str),
+    Remote(&'o str),
     /// This region stores the event itself.
-    Keep,
+    Local,
 }
 
 /// Returns the regions that may store an event, in the order in which they are asked. If two copies of the event
@@ -30,22 +30,22 @@ pub(super) fn steps<'o>(
         all.filter(|region| health(region) == wanted)
             .map(|region| {
                 if region == own_region {
-                    Step::Keep
+                    Step::Local
                 } else {
-                    Step::Ask(region)
+                    Step::Remote(region)
                 }
             })
             .collect::<Vec<_>>()
     };
-    let mut steps = with_health(RegionHealth::Takes);
-    steps.extend(with_health(RegionHealth::Returning));
+    let mut steps = with_health(RegionHealth::Accepting);
+    steps.extend(with_health(RegionHealth::Recovering));
     // Regions that refuse events come last, this one before the others. They still store an event while they have room,
     // which is better than a missing copy.
-    if order.contains(&own_region) && !steps.contains(&Step::Keep) {
-        steps.push(Step::Keep);
+    if order.contains(&own_region) && !steps.contains(&Step::Local) {
+        steps.push(Step::Local);
     }
-    let refusing = with_health(RegionHealth::Refuses).into_iter();
-    steps.extend(refusing.filter(|step| *step != Step::Keep));
+    let refusing = with_health(RegionHealth::Refusing).into_iter();
+    steps.extend(refusing.filter(|step| *step != Step::Local));
     steps
 }
 

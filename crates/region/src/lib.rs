@@ -39,7 +39,7 @@ use tracing::{info, warn};
 
 pub use self::{
     codec::{Handed, Outcome},
-    own::{Own, RegionState},
+    own::{OutageTracker, RegionState},
     placement::{Placed, PlacementPlan},
 };
 use self::{file::File, health::RegionHealth, home::Step, link::Link, metrics::Metrics};
@@ -67,7 +67,7 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 /// Returns the name of the `ConfigMap` that drains a fleet's region while it exists. It is in the namespace of the
 /// fleet's `ShardMap`.
 #[must_use]
-pub fn mark(fleet: &str) -> String {
+pub fn drain_config_map_name(fleet: &str) -> String {
     format!("{fleet}-region-drained")
 }
 
@@ -123,7 +123,7 @@ pub struct Regions {
     ports: Ports,
     metrics: Metrics,
     topology: ArcSwap<Topology>,
-    allowed: Allowed,
+    allowed_peers: Allowed,
     /// Availability of this region, as its gateway sees it.
     availability: ArcSwap<Availability>,
 }
@@ -194,7 +194,7 @@ impl Regions {
             path,
             metrics: Metrics::register(registry)?,
             topology: ArcSwap::default(),
-            allowed: Allowed::new(Expected::gateways_of([])),
+            allowed_peers: Allowed::new(Expected::gateways_of([])),
             availability: ArcSwap::default(),
             ports,
         });
@@ -220,7 +220,7 @@ impl Regions {
 
     /// Records whether this region takes events. If it takes none, [`Regions::way`] prefers other regions for new
     /// events, and the gateways of other regions are told so when they ask.
-    pub fn stands(&self, availability: Availability) {
+    pub fn set_availability(&self, availability: Availability) {
         let previous = self.availability.swap(Arc::new(availability.clone()));
         if previous.refuses == availability.refuses {
             return;
@@ -235,14 +235,19 @@ impl Regions {
     /// Plans which regions store an event of the Ingestor `namespace/name`, in the order in which they are asked. If
     /// `placement` names no regions, a hash ring ranks them.
     #[must_use]
-    pub fn way(&self, placement: &Placement, namespace: &str, name: &str) -> PlacementPlan {
+    pub fn plan_placement(
+        &self,
+        placement: &Placement,
+        namespace: &str,
+        name: &str,
+    ) -> PlacementPlan {
         let topology = self.topology.load();
-        let takes_events = self.availability.load().refuses.is_none();
+        let accepts_events = self.availability.load().refuses.is_none();
         let health = |region: &str| match topology.links.get(region) {
             Some(link) => link.health(),
-            None if *region != *self.own_region => RegionHealth::Silent,
-            None if takes_events => RegionHealth::Takes,
-            None => RegionHealth::Refuses,
+            None if *region != *self.own_region => RegionHealth::Unresponsive,
+            None if accepts_events => RegionHealth::Accepting,
+            None => RegionHealth::Refusing,
         };
         let order: Vec<&str> = if placement.regions.is_empty() {
             let ring_key = IngestorUid(format!("{namespace}/{name}").into());
@@ -255,8 +260,8 @@ impl Regions {
         let steps = home::steps(&order, &self.own_region, health).into_iter();
         // In the plan, `None` stands for this region. A remote region without a link is left out.
         let steps = steps.filter_map(|step| match step {
-            Step::Ask(region) => topology.links.get(region).cloned().map(Some),
-            Step::Keep => Some(None),
+            Step::Remote(region) => topology.links.get(region).cloned().map(Some),
+            Step::Local => Some(None),
         });
         let copies = usize::try_from(placement.copies).unwrap_or(1).max(1);
         let outage = |region: &&str| match topology.links.get(*region) {
@@ -282,7 +287,7 @@ impl Regions {
         peer::serve_changing(
             listener,
             Arc::clone(&ports.credentials),
-            self.allowed.clone(),
+            self.allowed_peers.clone(),
             server::routes(Arc::clone(self), taker),
             &ports.tasks,
             peer::Bounds::default(),
@@ -316,9 +321,10 @@ impl Regions {
         let previous = self.topology.load_full();
         let (links, new_links) = self.build_links(&config, &previous);
         let mut regions: Vec<_> = links.values().map(|link| link.region.clone()).collect();
-        self.allowed.change(Expected::gateways_of(regions.clone()));
+        self.allowed_peers
+            .change(Expected::gateways_of(regions.clone()));
         regions.push(self.ports.credentials.region(&self.own_region));
-        for [first, second] in peer::alike(&regions) {
+        for [first, second] in peer::pairs_sharing_ca(&regions) {
             warn!(one = %first, other = %second, "two regions have the same authority, so that a gateway of one can pose as the other's: give each region a CA of its own");
         }
         let reconnect = true;
@@ -398,7 +404,7 @@ impl Regions {
             return;
         }
         if topology.config.file.contains_key(name) {
-            self.metrics.set_health(name, RegionHealth::Silent);
+            self.metrics.set_health(name, RegionHealth::Unresponsive);
         } else {
             self.metrics.remove_region(name);
         }
@@ -417,7 +423,10 @@ impl admin::Regions for Regions {
             let own = **name == *self.own_region;
             let authority = topology.config.authorities.get(name);
             let (takes, why) = match topology.links.get(name) {
-                Some(link) => (link.health() == RegionHealth::Takes, link.refusal_reason()),
+                Some(link) => (
+                    link.health() == RegionHealth::Accepting,
+                    link.refusal_reason(),
+                ),
                 None if own => {
                     let why = self.availability.load().refuses.clone();
                     (why.is_none(), why)
@@ -445,4 +454,20 @@ async fn read_config(path: &Path, own_region: &str) -> Result<RegionsConfig, Err
             source: io::Error::other(error),
         })
     })
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{OutageTracker as Own, drain_config_map_name as mark};
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Regions {
+    pub fn way(&self, placement: &Placement, namespace: &str, name: &str) -> PlacementPlan {
+        self.plan_placement(placement, namespace, name)
+    }
+
+    pub fn stands(&self, availability: Availability) {
+        self.set_availability(availability);
+    }
 }

@@ -67,13 +67,13 @@ struct Connection {
 
 /// Result of handing an event over to another region.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(super) enum HandOverResult {
     Answered(Outcome),
     /// The event was not handed over, for this reason: there is no connection to the region, it was lost, or the
     /// region reports an error.
     Failed(String),
     /// No answer of the region came in time, or too many events wait for its answers already.
-    Silence,
+    NoAnswer,
 }
 
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
@@ -172,7 +172,7 @@ impl Link {
         }
         match self.refusal_reason() {
             Some(why) => info!(region = %name, %why, "another region gets no events"),
-            None if current == RegionHealth::Returning => {
+            None if current == RegionHealth::Recovering => {
                 info!(region = %name, "another region answers again");
             }
             None => info!(region = %name, "another region accepts events"),
@@ -193,28 +193,28 @@ impl Link {
     }
 
     /// Hands an event over to the region, and waits until it is on a disk there.
-    pub(super) async fn hand_over(&self, event: &Handed) -> Answer {
+    pub(super) async fn hand_over(&self, event: &Handed) -> HandOverResult {
         let size = event.body.len().saturating_add(EVENT_OVERHEAD);
         let started_at = self.clock.instant();
         let permits = u32::try_from(size).unwrap_or(u32::MAX);
         let answer = match self.pending_bytes.try_acquire_many(permits) {
-            Err(_full) => Answer::Silence,
+            Err(_full) => HandOverResult::NoAnswer,
             Ok(_permits) => {
                 let limit = hand_over_timeout(event.body.len());
                 let sent = tokio::time::timeout(limit, self.send(event)).await;
-                sent.unwrap_or(Answer::Silence)
+                sent.unwrap_or(HandOverResult::NoAnswer)
             }
         };
         let outcome = match &answer {
-            Answer::Answered(outcome) => Some(outcome),
-            Answer::Failed(_) | Answer::Silence => None,
+            HandOverResult::Answered(outcome) => Some(outcome),
+            HandOverResult::Failed(_) | HandOverResult::NoAnswer => None,
         };
         match &answer {
-            Answer::Answered(Outcome::Stored { .. } | Outcome::Conflict) => {}
-            Answer::Answered(Outcome::Refused(why)) | Answer::Failed(why) => {
+            HandOverResult::Answered(Outcome::Stored { .. } | Outcome::Conflict) => {}
+            HandOverResult::Answered(Outcome::Refused(why)) | HandOverResult::Failed(why) => {
                 debug!(region = %self.region.name, event = %event.event_id, %why, "an event isn't stored there");
             }
-            Answer::Silence => {
+            HandOverResult::NoAnswer => {
                 debug!(region = %self.region.name, event = %event.event_id, "no answer in time");
             }
         }
@@ -225,7 +225,7 @@ impl Link {
     }
 
     /// Sends an event to the region. If the connection breaks, the event is sent once more over a new connection.
-    async fn send(&self, event: &Handed) -> Answer {
+    async fn send(&self, event: &Handed) -> HandOverResult {
         let mut lost_id = None;
         let mut why = "it can't be reached".to_owned();
         for _ in 0..ATTEMPTS {
@@ -237,12 +237,12 @@ impl Link {
             match client.hand_over(stream::iter(pieces)).await {
                 Ok(response) => {
                     return match codec::decode_outcome(response.into_inner()) {
-                        Ok(outcome) => Answer::Answered(outcome),
-                        Err(error) => Answer::Failed(error.to_string()),
+                        Ok(outcome) => HandOverResult::Answered(outcome),
+                        Err(error) => HandOverResult::Failed(error.to_string()),
                     };
                 }
                 Err(status) if is_gateway_error(&status) => {
-                    return Answer::Failed(codec::printable(status.message()));
+                    return HandOverResult::Failed(codec::printable(status.message()));
                 }
                 Err(status) => {
                     why = codec::printable(status.message());
@@ -251,7 +251,7 @@ impl Link {
                 }
             }
         }
-        Answer::Failed(why)
+        HandOverResult::Failed(why)
     }
 
     /// Returns a connection to the region other than `lost_id`, and waits up to [`RECONNECT_WAIT`] for one.

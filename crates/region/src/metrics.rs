@@ -53,7 +53,7 @@ impl Metrics {
     }
 
     pub(super) fn set_health(&self, region: &str, health: RegionHealth) {
-        let up = i64::from(health == RegionHealth::Takes);
+        let up = i64::from(health == RegionHealth::Accepting);
         self.up.with_label_values(&[region]).set(up);
     }
 

@@ -24,12 +24,12 @@ pub struct RegionState {
 /// Since when no core has read this gateway's journal, and since when the API server hasn't answered. If either
 /// lasts too long, new events go to other regions.
 #[derive(Debug, Default)]
-pub struct Own {
+pub struct OutageTracker {
     cores_away_since: Option<Instant>,
     api_away_since: Option<Instant>,
 }
 
-impl Own {
+impl OutageTracker {
     /// Returns whether this region accepts events in this `state`, and if not, why. An outage of the cores or of the
     /// API server counts only after a grace period.
     pub fn standing(&mut self, now: Instant, state: RegionState) -> Availability {
@@ -79,7 +79,7 @@ mod tests {
     #[test]
     fn short_outage_is_ignored() {
         let start = SystemClock.instant();
-        let mut own = Own::default();
+        let mut own = OutageTracker::default();
         let mut at = |second, state| own.standing(start + Duration::from_secs(second), state);
         let no_cores = || RegionState {
             cores: false,
@@ -105,7 +105,7 @@ mod tests {
             full: Some("it is full".to_owned()),
             ..WELL
         };
-        let mut own = Own::default();
+        let mut own = OutageTracker::default();
         let now = SystemClock.instant();
         let availability = own.standing(now, state.clone());
         assert_eq!(availability.refuses.as_deref(), Some("it is full"));

@@ -6,7 +6,7 @@ use futures::future::join_all;
 
 use super::{
     codec::{Handed, Outcome},
-    link::{Answer, Link},
+    link::{HandOverResult, Link},
 };
 
 /// Regions in which an event is to be stored.
@@ -67,18 +67,19 @@ impl PlacementPlan {
             }
             for answer in answers {
                 match answer {
-                    Answer::Answered(Outcome::Stored { event_id, again }) => {
+                    HandOverResult::Answered(Outcome::Stored { event_id, again }) => {
                         first_remote.get_or_insert((event_id, again));
                         missing_copies = missing_copies.saturating_sub(1);
                     }
-                    Answer::Answered(Outcome::Conflict) => return Placed::Conflict,
+                    HandOverResult::Answered(Outcome::Conflict) => return Placed::Conflict,
                     // The sender has waited long enough: store the event here, instead of asking another
                     // region.
-                    Answer::Silence if self.copies == 1 && may_store_here => {
+                    HandOverResult::NoAnswer if self.copies == 1 && may_store_here => {
                         return Placed::Here { whole: true };
                     }
-                    Answer::Answered(Outcome::Refused(_)) | Answer::Failed(_) | Answer::Silence => {
-                    }
+                    HandOverResult::Answered(Outcome::Refused(_))
+                    | HandOverResult::Failed(_)
+                    | HandOverResult::NoAnswer => {}
                 }
             }
         }

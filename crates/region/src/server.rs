@@ -13,7 +13,7 @@ use tonic::{Request, Response, Status, Streaming, service::Routes};
 use super::{
     Regions, Taker,
     codec::{self, Handed, Malformed, Outcome},
-    health::is_given_up,
+    health::is_too_late,
     pb,
 };
 use peer::PeerIdentity;
@@ -37,7 +37,7 @@ struct RegionService {
 struct ReceivedEvent {
     event: Handed,
     /// True if the other region's gateway that sent the event has given up waiting for an answer.
-    is_given_up: bool,
+    is_too_late: bool,
     /// Reservation of memory for the event, which ends when this is dropped.
     _reservation: OwnedSemaphorePermit,
 }
@@ -59,7 +59,7 @@ pub(super) fn routes(regions: Arc<Regions>, taker: Arc<dyn Taker>) -> Routes {
 impl RegionService {
     /// Returns the region that makes a request, by the CA of its certificate. Refuses a region that the regions
     /// file doesn't name: the file may have changed since the connection was made.
-    fn caller<T>(&self, request: &Request<T>) -> Result<Arc<str>, Status> {
+    fn authorize_region<T>(&self, request: &Request<T>) -> Result<Arc<str>, Status> {
         let peer = request.extensions().get::<PeerIdentity>();
         let region = peer.and_then(|peer| peer.region.clone());
         let region = region.filter(|region| self.regions.is_linked(region));
@@ -90,9 +90,9 @@ impl RegionService {
         let body = receive_body(first.body, length, &mut pieces).await?;
         let age = |uptime| self.uptime().saturating_sub(Duration::from_millis(uptime));
         Ok(ReceivedEvent {
-            is_given_up: head
+            is_too_late: head
                 .served
-                .is_some_and(|uptime| is_given_up(age(uptime), length)),
+                .is_some_and(|uptime| is_too_late(age(uptime), length)),
             event: codec::decode_event(head, body).map_err(malformed)?,
             _reservation: reservation,
         })
@@ -134,7 +134,7 @@ impl pb::region_server::Region for RegionService {
         &self,
         request: Request<pb::StandRequest>,
     ) -> Result<Response<pb::StandResponse>, Status> {
-        self.caller(&request)?;
+        self.authorize_region(&request)?;
         // This gateway's own shutdown takes precedence over the region's state, because another gateway may accept
         // events.
         let mut availability = self.taker.standing();
@@ -155,12 +155,12 @@ impl pb::region_server::Region for RegionService {
         &self,
         request: Request<Streaming<pb::Piece>>,
     ) -> Result<Response<pb::HandOverResponse>, Status> {
-        let region = self.caller(&request)?;
+        let region = self.authorize_region(&request)?;
         let receiving = self.receive_event(request.into_inner());
         let result = tokio::time::timeout(RECEIVE_TIMEOUT, receiving).await;
         let received =
             result.map_err(|_elapsed| Status::deadline_exceeded("the event came too slowly"))??;
-        let outcome = if received.is_given_up {
+        let outcome = if received.is_too_late {
             Outcome::Refused("it came after it was given up".to_owned())
         } else {
             self.taker.take(received.event).await

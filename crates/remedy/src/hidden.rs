@@ -5,7 +5,7 @@ use api::{annotations::FORMER_VALUES, remediation::FieldChange};
 use serde_json::{Value, json};
 
 /// Replaces a text that may be a secret. It is no JSON, so that no release takes it for a value.
-const HIDDEN: &str = "…";
+const REDACTED: &str = "…";
 
 /// Names of fields whose texts are no secrets, in the `spec` and the labels of an object.
 const PUBLIC_FIELDS: [&str; 16] = [
@@ -31,16 +31,16 @@ const PUBLIC_FIELDS: [&str; 16] = [
 #[must_use]
 pub fn redact(changes: &[FieldChange]) -> Vec<FieldChange> {
     let changes = changes.iter().map(|change| {
-        let show = |text: &Option<String>| {
+        let redact_text = |text: &Option<String>| {
             let value = serde_json::from_str(text.as_ref()?).unwrap_or_default();
             Some(redact_at(&change.path, &value))
         };
-        let (mut before, mut after) = (show(&change.before), show(&change.after));
+        let (mut before, mut after) = (redact_text(&change.before), redact_text(&change.after));
         // If one value is redacted, both are, so that an undo by an earlier release takes neither for the real one.
-        if is_hidden(before.as_ref()) != is_hidden(after.as_ref()) {
+        if is_redacted(before.as_ref()) != is_redacted(after.as_ref()) {
             for text in [&mut before, &mut after].into_iter().flatten() {
-                if !is_hidden(Some(text)) {
-                    HIDDEN.clone_into(text);
+                if !is_redacted(Some(text)) {
+                    REDACTED.clone_into(text);
                 }
             }
         }
@@ -54,7 +54,7 @@ pub fn redact(changes: &[FieldChange]) -> Vec<FieldChange> {
 }
 
 /// Returns whether a value was redacted, in whole or in part. The placeholder makes it invalid JSON.
-fn is_hidden(text: Option<&String>) -> bool {
+fn is_redacted(text: Option<&String>) -> bool {
     text.is_some_and(|text| serde_json::from_str::<Value>(text).is_err())
 }
 
@@ -62,7 +62,7 @@ fn is_hidden(text: Option<&String>) -> bool {
 fn redact_at(path: &str, value: &Value) -> String {
     let is_data = !path.starts_with("/spec") && !path.starts_with("/metadata");
     if is_data && !(value.is_number() || value.is_boolean()) {
-        return HIDDEN.to_owned();
+        return REDACTED.to_owned();
     }
     let mut names = path.rsplit('/');
     let name = names.next().unwrap_or_default();
@@ -74,7 +74,7 @@ fn redact_at(path: &str, value: &Value) -> String {
 fn redact_value(value: &Value, (parent, name): (&str, &str)) -> String {
     match value {
         Value::String(_) if parent != "labels" && !PUBLIC_FIELDS.contains(&name) => {
-            HIDDEN.to_owned()
+            REDACTED.to_owned()
         }
         Value::Array(items) => {
             let redact_item = |item| redact_value(item, (parent, name));
@@ -96,18 +96,18 @@ fn redact_value(value: &Value, (parent, name): (&str, &str)) -> String {
 /// undo. `None`: nothing is redacted, so the status has all values.
 #[must_use]
 pub fn annotation(uid: &str, changes: &[FieldChange]) -> Option<String> {
-    let is_shown = redact(changes) == changes;
-    (!is_shown).then(|| json!({ uid: changes }).to_string())
+    let is_unredacted = redact(changes) == changes;
+    (!is_unredacted).then(|| json!({ uid: changes }).to_string())
 }
 
 /// Returns the unredacted changes of the remediation `uid`. If those in its status (`stored`) are redacted, they are
 /// read from the changed object's annotation. `None`: that annotation is gone, or is of another remediation.
 #[must_use]
 pub fn restore(uid: &str, stored: Vec<FieldChange>, object: &Value) -> Option<Vec<FieldChange>> {
-    let has_hidden = |change: &FieldChange| {
-        is_hidden(change.before.as_ref()) || is_hidden(change.after.as_ref())
+    let has_redacted = |change: &FieldChange| {
+        is_redacted(change.before.as_ref()) || is_redacted(change.after.as_ref())
     };
-    if !stored.iter().any(has_hidden) {
+    if !stored.iter().any(has_redacted) {
         return Some(stored);
     }
     let annotations = object.pointer("/metadata/annotations")?;

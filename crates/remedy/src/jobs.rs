@@ -12,7 +12,7 @@ use crate::Refusal;
 const MIN_TTL_SECONDS: u64 = 24 * 3_600;
 
 /// Command lines of a container, in which the kubelet replaces `$(NAME)`.
-const COMMANDS: [&str; 7] = [
+const COMMAND_PATHS: [&str; 7] = [
     "/command",
     "/args",
     "/lifecycle/postStart/exec/command",
@@ -29,7 +29,7 @@ const COMMANDS: [&str; 7] = [
 /// A container has `$(VARIABLE)` in a shell script, which would let a sender inject commands.
 pub fn job(
     cron_job: &Value,
-    (name, rule, observation): (&str, &str, &str),
+    (name, rule_name, observation_name): (&str, &str, &str),
     variables: &BTreeMap<String, String>,
 ) -> Result<Value, Refusal> {
     let template = cron_job.pointer("/spec/jobTemplate");
@@ -38,8 +38,8 @@ pub fn job(
         part.and_then(Value::as_object).cloned().unwrap_or_default()
     };
     let (mut labels, mut annotations) = (part("/metadata/labels"), part("/metadata/annotations"));
-    labels.insert(RULE_LABEL.to_owned(), rule.into());
-    annotations.insert(OBSERVATION.to_owned(), observation.into());
+    labels.insert(RULE_LABEL.to_owned(), rule_name.into());
+    annotations.insert(OBSERVATION.to_owned(), observation_name.into());
     let mut spec = part("/spec");
     let ttl = spec.get("ttlSecondsAfterFinished").and_then(Value::as_u64);
     let ttl = ttl.unwrap_or_default().max(MIN_TTL_SECONDS);
@@ -79,7 +79,7 @@ fn variable_in_script<'v>(
     container: &Value,
     variables: &'v BTreeMap<String, String>,
 ) -> Option<&'v str> {
-    let parts = COMMANDS.iter();
+    let parts = COMMAND_PATHS.iter();
     let parts = parts.filter_map(|path| container.pointer(path)?.as_array());
     let mut previous = "";
     for part in parts.flatten().filter_map(Value::as_str) {

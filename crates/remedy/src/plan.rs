@@ -26,7 +26,7 @@ const DIGEST_DIGITS: usize = 32;
 pub fn patch(remediation: &ZenAgentRemediation) -> Result<Option<Value>, Refusal> {
     let action = &remediation.spec.action;
     if let Some(text) = &action.patch {
-        return read(text).map(Some);
+        return parse_patch(text).map(Some);
     }
     if action.restart.is_none() {
         return Ok(None);
@@ -42,18 +42,20 @@ pub fn patch(remediation: &ZenAgentRemediation) -> Result<Option<Value>, Refusal
 ///
 /// # Errors
 /// The text is no YAML, or no object, or it changes other metadata than annotations and labels.
-pub fn read(text: &str) -> Result<Value, Refusal> {
-    let bad = |why: &str| Refusal::new("BadPatch", format!("spec.action.patch {why}"));
+pub fn parse_patch(text: &str) -> Result<Value, Refusal> {
+    let bad_patch = |why: &str| Refusal::new("BadPatch", format!("spec.action.patch {why}"));
     // The error leaves out its source snippet, which may contain passwords.
     let patch: Value = serde_saphyr::from_str(text)
-        .map_err(|error| bad(&format!("is no YAML: {}", error.without_snippet())))?;
+        .map_err(|error| bad_patch(&format!("is no YAML: {}", error.without_snippet())))?;
     let Some(fields) = patch.as_object() else {
-        return Err(bad("must be an object, such as `spec: { replicas: 5 }`"));
+        return Err(bad_patch(
+            "must be an object, such as `spec: { replicas: 5 }`",
+        ));
     };
     match fields.get("metadata") {
         None => {}
-        Some(Value::Object(meta)) => check_metadata(meta).map_err(|why| bad(&why))?,
-        Some(_) => return Err(bad("must have an object as metadata")),
+        Some(Value::Object(meta)) => check_metadata(meta).map_err(|why| bad_patch(&why))?,
+        Some(_) => return Err(bad_patch("must have an object as metadata")),
     }
     Ok(patch)
 }
@@ -133,7 +135,7 @@ fn collect_changed_paths(
     patch: &Value,
     current: Option<&Value>,
     path: &str,
-    depth: usize,
+    depth_left: usize,
     paths: &mut Vec<String>,
 ) -> bool {
     let fields = patch.as_object().into_iter().flatten();
@@ -148,7 +150,9 @@ fn collect_changed_paths(
             && !is_new;
         if !descends {
             paths.push(path);
-        } else if depth == 0 || !collect_changed_paths(value, child, &path, depth - 1, paths) {
+        } else if depth_left == 0
+            || !collect_changed_paths(value, child, &path, depth_left - 1, paths)
+        {
             return false;
         }
     }
@@ -209,7 +213,7 @@ pub fn annotate(patch: &mut Value, name: &str, text: String) {
 
 /// Returns the annotation by which a remediation has marked an object as changed: its UID, or `UID/undone`.
 #[must_use]
-pub fn mark(object: &Value) -> Option<&str> {
+pub fn applied_mark(object: &Value) -> Option<&str> {
     let annotations = object.pointer("/metadata/annotations")?;
     annotations.get(REMEDIATION)?.as_str()
 }
@@ -222,7 +226,7 @@ pub fn is_applied(remediation: &ZenAgentRemediation, object: Option<&Value>) -> 
     match object {
         None => is_deletion,
         Some(object) if is_deletion => object.pointer("/metadata/deletionTimestamp").is_some(),
-        Some(object) => mark(object) == remediation.metadata.uid.as_deref(),
+        Some(object) => applied_mark(object) == remediation.metadata.uid.as_deref(),
     }
 }
 
@@ -232,7 +236,7 @@ pub struct UndoPlan {
     /// Merge patch that restores the former values, except where somebody has changed them again since.
     pub patch: Value,
     /// JSON pointers to the values that somebody else has changed since the remediation. They stay as they are.
-    pub others: Vec<String>,
+    pub conflicts: Vec<String>,
 }
 
 /// Returns how to undo the changes of a remediation in `object`, given its current values.
@@ -240,7 +244,7 @@ pub struct UndoPlan {
 pub fn plan_undo(changes: &[FieldChange], object: &Value) -> UndoPlan {
     let mut undo = UndoPlan {
         patch: json!({}),
-        others: Vec::new(),
+        conflicts: Vec::new(),
     };
     let parse = |text: &Option<String>| serde_json::from_str::<Value>(text.as_ref()?).ok();
     for change in changes {
@@ -251,7 +255,7 @@ pub fn plan_undo(changes: &[FieldChange], object: &Value) -> UndoPlan {
             let patch = replacing_patch(before, current);
             set_at_pointer(&mut undo.patch, &change.path, patch);
         } else if current != before.as_ref() {
-            undo.others.push(change.path.clone());
+            undo.conflicts.push(change.path.clone());
         }
     }
     undo
@@ -341,12 +345,12 @@ mod tests {
             ]
         );
         let undo = plan_undo(&found, &after);
-        assert_eq!(undo.others, Vec::<String>::new());
+        assert_eq!(undo.conflicts, Vec::<String>::new());
         assert_eq!(patched(&after, &undo.patch), before);
         // Somebody else has scaled it meanwhile: that stays.
         let scaled = patched(&after, &json!({ "spec": { "replicas": 8 } }));
         let undo = plan_undo(&found, &scaled);
-        assert_eq!(undo.others, ["/spec/replicas"]);
+        assert_eq!(undo.conflicts, ["/spec/replicas"]);
         assert_eq!(patched(&scaled, &undo.patch)["spec"]["replicas"], 8);
         // The server may have filled in fields that the former value lacks.
         let former = json!({ "spec": { "type": "Recreate" } });
@@ -391,7 +395,7 @@ mod tests {
 
     #[test]
     fn invalid_patches_are_refused() {
-        let refused = |text: &str| read(text).unwrap_err().message;
+        let refused = |text: &str| parse_patch(text).unwrap_err().message;
         assert!(refused("replicas 5").contains("must be an object"));
         let unreadable = refused("env: hunter2\na: [");
         assert!(unreadable.contains("is no YAML") && !unreadable.contains("hunter2"));
@@ -399,9 +403,10 @@ mod tests {
         assert!(refused("metadata: { annotations: null }").contains("by its name"));
         assert!(refused("metadata: null").contains("an object as metadata"));
         assert!(refused("metadata: { labels: { quarantine: true } }").contains("in quotes"));
-        assert!(read("metadata: { labels: { quarantine: 'true', old: null } }").is_ok());
+        assert!(parse_patch("metadata: { labels: { quarantine: 'true', old: null } }").is_ok());
         let deep = format!("{}1{}", "{a: ".repeat(5_000), "}".repeat(5_000));
-        let is_refused = read(&deep).map(|patch| changes(&patch, &json!({}), &json!({})).is_err());
+        let is_refused =
+            parse_patch(&deep).map(|patch| changes(&patch, &json!({}), &json!({})).is_err());
         assert!(is_refused.unwrap_or(true));
         let many: Map<String, Value> = (0..200).map(|n| (n.to_string(), n.into())).collect();
         let many = Value::Object(many);
@@ -441,7 +446,7 @@ mod tests {
             "spec": { "replicas": 5 },
         });
         assert_eq!(patch, expected);
-        assert_eq!(mark(&patched(&web(), &patch)), Some("m"));
-        assert_eq!(mark(&web()), None);
+        assert_eq!(applied_mark(&patched(&web(), &patch)), Some("m"));
+        assert_eq!(applied_mark(&web()), None);
     }
 }

@@ -10,9 +10,9 @@ use api::{
 };
 use base::Millis;
 use cel::{Budget, Program, Scope, Value, Variable};
-use delivery::event;
+use delivery::event_inputs;
 
-use crate::steps::time;
+use crate::steps::parse_time;
 
 /// After a remediation has ended, its `RemediationRule` creates no other one for the same target for this long.
 const COOLDOWN: Duration = Duration::from_mins(10);
@@ -80,7 +80,7 @@ impl Rule {
         &self,
         observation: &ObservationSpec,
     ) -> Result<BTreeMap<String, String>, String> {
-        let inputs = event(observation);
+        let inputs = event_inputs(observation);
         let mut variables = BTreeMap::new();
         for (name, program) in &self.env {
             let value = program.evaluate(&inputs, &mut Budget::default());
@@ -88,7 +88,7 @@ impl Rule {
             if matches!(value, Value::Null) {
                 continue;
             }
-            let text = cel::plain(&value)
+            let text = cel::scalar_text(&value)
                 .filter(|text| text.len() <= MAX_VARIABLE_BYTES && !text.contains('\0'))
                 .ok_or_else(|| {
                     let kind = value.type_name();
@@ -118,7 +118,7 @@ impl Rule {
         if !event_type.map_or(!is_end, |it| *it == observation.event_type) {
             return Ok(None);
         }
-        let inputs = event(observation);
+        let inputs = event_inputs(observation);
         let evaluate = |field: &str, program: &Program| {
             let value = program.evaluate(&inputs, &mut Budget::default());
             value.map_err(|fault| format!("{field}: {fault}"))
@@ -139,7 +139,7 @@ impl Rule {
             (Some(fixed_name), _) => fixed_name,
             (None, Some(program)) => {
                 let value = evaluate("target.name", program)?;
-                cel::plain(&value).unwrap_or_default()
+                cel::scalar_text(&value).unwrap_or_default()
             }
             (None, None) if resource.kind.as_ref() == Some(&target.kind) => {
                 resource.name.unwrap_or_default()
@@ -195,7 +195,7 @@ pub fn remediation(
         action: rule.spec.action.change.clone(),
         verify: rule.spec.verify.clone(),
         approval: None,
-        rule: Some(made_by(rule)),
+        rule: Some(rule_ref(rule)),
         event,
     };
     let mut remediation = ZenAgentRemediation::new(name, spec);
@@ -205,7 +205,7 @@ pub fn remediation(
 }
 
 /// Returns the reference by which a remediation names the rule, and its generation, that created it.
-fn made_by(rule: &RemediationRule) -> MadeBy {
+fn rule_ref(rule: &RemediationRule) -> MadeBy {
     let meta = &rule.metadata;
     MadeBy {
         name: meta.name.clone().unwrap_or_default(),
@@ -217,26 +217,27 @@ fn made_by(rule: &RemediationRule) -> MadeBy {
 /// Returns the remediations that the rule with this UID has created.
 fn made_by_rule<'a>(
     uid: Option<&String>,
-    all: impl Iterator<Item = &'a ZenAgentRemediation>,
+    remediations: impl Iterator<Item = &'a ZenAgentRemediation>,
 ) -> impl Iterator<Item = &'a ZenAgentRemediation> {
-    all.filter(move |remediation| remediation.spec.rule.as_ref().map(|rule| &rule.uid) == uid)
+    remediations
+        .filter(move |remediation| remediation.spec.rule.as_ref().map(|rule| &rule.uid) == uid)
 }
 
 /// Returns whether a rule may create another remediation for this target. It may not while one for the same target is
 /// open or in its cooldown, or while the rule has `MAX_UNFINISHED` unfinished ones.
 #[must_use]
-pub fn has_room<'a>(
+pub fn may_create<'a>(
     rule: &RemediationRule,
     target: &Target,
-    all: impl Iterator<Item = &'a ZenAgentRemediation>,
+    remediations: impl Iterator<Item = &'a ZenAgentRemediation>,
     now: Millis,
 ) -> bool {
     let mut unfinished = 0;
-    for remediation in made_by_rule(rule.metadata.uid.as_ref(), all) {
+    for remediation in made_by_rule(rule.metadata.uid.as_ref(), remediations) {
         let status = remediation.status.as_ref();
         let phase = status.and_then(|status| status.phase);
         let is_open = matches!(phase, None | Some(Phase::Proposed | Phase::Running));
-        let ended_at = time(status.and_then(|status| status.ended_at.as_ref()));
+        let ended_at = parse_time(status.and_then(|status| status.ended_at.as_ref()));
         let is_recent = ended_at.is_some_and(|ended_at| ended_at.plus(COOLDOWN) > now);
         if remediation.spec.target == *target && (is_open || is_recent) {
             return false;
@@ -256,12 +257,12 @@ pub fn has_room<'a>(
 pub fn check_automatic_approval<'a>(
     remediation: &ZenAgentRemediation,
     rule: Option<&RemediationRule>,
-    all: impl Iterator<Item = &'a ZenAgentRemediation> + Clone,
+    remediations: impl Iterator<Item = &'a ZenAgentRemediation> + Clone,
     now: Millis,
 ) -> Result<(), (&'static str, String)> {
     let rule = match rule {
         None => Err("the rule is gone"),
-        Some(rule) if Some(made_by(rule)) != remediation.spec.rule => {
+        Some(rule) if Some(rule_ref(rule)) != remediation.spec.rule => {
             Err("the rule has changed since it made this remediation")
         }
         Some(rule) if rule.spec.approval != Mode::Automatic => Err("the rule requires an approval"),
@@ -270,7 +271,7 @@ pub fn check_automatic_approval<'a>(
     let rule = rule.map_err(|why| ("ApprovalRequired", why.to_owned()))?;
     let began_automatically = |other: &ZenAgentRemediation, within: Duration| {
         let status = other.status.as_ref().filter(|it| it.approved_by.is_none());
-        let began_at = time(status.and_then(|status| status.began_at.as_ref()));
+        let began_at = parse_time(status.and_then(|status| status.began_at.as_ref()));
         began_at.is_some_and(|at| at.plus(within) > now)
     };
     let target_uid = |it: &ZenAgentRemediation| it.status.as_ref()?.target_uid.clone();
@@ -278,7 +279,7 @@ pub fn check_automatic_approval<'a>(
         other.spec.target == remediation.spec.target
             || target_uid(other).is_some() && target_uid(other) == target_uid(remediation)
     };
-    let siblings = || made_by_rule(rule.metadata.uid.as_ref(), all.clone());
+    let siblings = || made_by_rule(rule.metadata.uid.as_ref(), remediations.clone());
     if siblings().any(|it| began_automatically(it, ONCE_PER_OBJECT) && has_same_target(it)) {
         let why = "the rule has changed this object within 24 hours";
         return Err(("LimitReached", why.to_owned()));
@@ -390,7 +391,7 @@ mod tests {
         let rule = rule(|_| {});
         let open = |name: &str| made(&rule, name, json!({ "phase": "Proposed" }));
         let web = open("web").spec.target;
-        let has_room = |all: &[ZenAgentRemediation]| has_room(&rule, &web, all.iter(), NOW);
+        let has_room = |all: &[ZenAgentRemediation]| may_create(&rule, &web, all.iter(), NOW);
         assert!(has_room(&[open("db")]));
         assert!(!has_room(&[open("web")]));
         let ended = |at: &str| made(&rule, "web", json!({ "phase": "Failed", "endedAt": at }));

@@ -18,7 +18,7 @@ const EXPIRES_AFTER: Duration = Duration::from_hours(24);
 const BEGIN_WITHIN: Duration = Duration::from_hours(48);
 
 /// How long a remediation is kept after its end.
-const KEEP_FOR: Duration = Duration::from_hours(7 * 24);
+const RETENTION: Duration = Duration::from_hours(7 * 24);
 
 /// Next step of a remediation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,21 +46,25 @@ pub enum Step {
 /// Returns the next step of a remediation, by its phase, its deadlines and a person's decision. A decision counts only
 /// until the status has observed the spec's generation.
 #[must_use]
-pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
+pub fn next_step(remediation: &ZenAgentRemediation, now: Millis) -> Step {
     let empty = RemediationStatus::default();
     let status = remediation.status.as_ref().unwrap_or(&empty);
     let approval = remediation.spec.approval.as_ref();
     let is_spec_new = status.observed_generation != remediation.metadata.generation;
     let decision = approval.filter(|_| is_spec_new).map(|it| it.decision);
     let step_after = |at: Option<&String>, after: Duration, step: Step| {
-        let at = time(at).unwrap_or(now);
-        let due = at.plus(after);
-        if due <= now { step } else { Step::Wait(due) }
+        let at = parse_time(at).unwrap_or(now);
+        let due_at = at.plus(after);
+        if due_at <= now {
+            step
+        } else {
+            Step::Wait(due_at)
+        }
     };
     let created_at = remediation.metadata.creation_timestamp.as_ref();
     let created_at = created_at.map_or(now, |at| Millis(at.0.as_millisecond()));
     let is_expired = |at: Millis| at.plus(EXPIRES_AFTER) <= now;
-    let has_expired = |at: Option<&String>| time(at).is_some_and(is_expired);
+    let has_expired = |at: Option<&String>| parse_time(at).is_some_and(is_expired);
     let proposed_at = status.proposed_at.as_ref();
     match (status.phase, decision) {
         // A rule's remediation that times out ends as `Failed`, which notifies people: nobody else watches it.
@@ -70,7 +74,7 @@ pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
         (None, _) if is_expired(created_at) => Step::End(Phase::Expired),
         (None, _) => Step::Propose,
         (Some(Phase::Proposed), Some(Decision::Approve)) => {
-            if time(proposed_at).is_some_and(|at| at.plus(BEGIN_WITHIN) <= now) {
+            if parse_time(proposed_at).is_some_and(|at| at.plus(BEGIN_WITHIN) <= now) {
                 Step::End(Phase::Failed)
             } else {
                 Step::Begin
@@ -96,7 +100,7 @@ pub fn next(remediation: &ZenAgentRemediation, now: Millis) -> Step {
         }
         (Some(Phase::Running), _) => Step::Verify,
         (Some(Phase::Succeeded | Phase::Failed), Some(Decision::Undo)) => Step::Undo,
-        (Some(_), _) => step_after(status.ended_at.as_ref(), KEEP_FOR, Step::Remove),
+        (Some(_), _) => step_after(status.ended_at.as_ref(), RETENTION, Step::Remove),
     }
 }
 
@@ -112,7 +116,7 @@ fn awaits_rule(status: &RemediationStatus) -> bool {
 /// Returns the reason for the condition `Ready` of a blocked remediation. That is `reason`, unless its rule has yet
 /// to decide on the approval: then `ByRule` stays, because only this reason makes the controller ask the rule again.
 #[must_use]
-pub fn reason_to_wait(remediation: &ZenAgentRemediation, reason: &'static str) -> &'static str {
+pub fn waiting_reason(remediation: &ZenAgentRemediation, reason: &'static str) -> &'static str {
     let awaits_rule = remediation.status.as_ref().is_some_and(awaits_rule);
     if awaits_rule { BY_RULE } else { reason }
 }
@@ -120,12 +124,12 @@ pub fn reason_to_wait(remediation: &ZenAgentRemediation, reason: &'static str) -
 /// Returns why a remediation ends in this phase without a change of its target. If something was missing, such as a
 /// right, that includes the last message about it, which may be the YAML that grants the right.
 #[must_use]
-pub fn why_ended(remediation: &ZenAgentRemediation, phase: Phase) -> String {
+pub fn end_message(remediation: &ZenAgentRemediation, phase: Phase) -> String {
     let status = remediation.status.as_ref();
-    let was_shown = status.is_some_and(|it| it.phase.is_some() && !awaits_rule(it));
+    let was_person_asked = status.is_some_and(|it| it.phase.is_some() && !awaits_rule(it));
     match (phase, &remediation.spec.approval) {
         (Phase::Denied, Some(approval)) => return format!("{} has denied it", approval.by),
-        (Phase::Expired, _) if was_shown => {
+        (Phase::Expired, _) if was_person_asked => {
             return "nobody has approved it within 24 hours".to_owned();
         }
         _ => {}
@@ -142,7 +146,10 @@ pub fn why_ended(remediation: &ZenAgentRemediation, phase: Phase) -> String {
 
 /// Returns whether one of the `others`, which are remediations, is changing the object with this UID.
 #[must_use]
-pub fn is_busy<'a>(uid: &str, mut others: impl Iterator<Item = &'a ZenAgentRemediation>) -> bool {
+pub fn is_target_busy<'a>(
+    uid: &str,
+    mut others: impl Iterator<Item = &'a ZenAgentRemediation>,
+) -> bool {
     others.any(|other| {
         let status = other.status.as_ref();
         let running = status.filter(|status| status.phase == Some(Phase::Running));
@@ -152,7 +159,7 @@ pub fn is_busy<'a>(uid: &str, mut others: impl Iterator<Item = &'a ZenAgentRemed
 
 /// Parses a time in the status of a remediation.
 #[must_use]
-pub fn time(text: Option<&String>) -> Option<Millis> {
+pub fn parse_time(text: Option<&String>) -> Option<Millis> {
     let at: jiff::Timestamp = text?.parse().ok()?;
     Some(Millis(at.as_millisecond()))
 }
@@ -180,7 +187,7 @@ mod tests {
     }
 
     fn step(status: &Value, decision: Option<&str>) -> Step {
-        next(&remediation(status.clone(), decision), NOW)
+        next_step(&remediation(status.clone(), decision), NOW)
     }
 
     #[test]
@@ -221,9 +228,9 @@ mod tests {
         assert_eq!(step(&proposed, None), Step::AskRule);
         // It is asked again after a failure.
         let one = remediation(proposed.clone(), None);
-        assert_eq!(reason_to_wait(&one, "Unavailable"), BY_RULE);
+        assert_eq!(waiting_reason(&one, "Unavailable"), BY_RULE);
         let one = remediation(json!({ "phase": "Running" }), None);
-        assert_eq!(reason_to_wait(&one, "Unavailable"), "Unavailable");
+        assert_eq!(waiting_reason(&one, "Unavailable"), "Unavailable");
         assert_eq!(step(&proposed, Some("Deny")), Step::End(Phase::Denied));
         // Nobody was asked in time, so it doesn't expire in silence.
         let mut late = proposed;
@@ -236,10 +243,10 @@ mod tests {
         let mut one = remediation(json!({}), None);
         let made = serde_json::from_value(json!("2025-12-31T00:00:00Z")).unwrap();
         one.metadata.creation_timestamp = Some(made);
-        assert_eq!(next(&one, NOW), Step::End(Phase::Expired));
+        assert_eq!(next_step(&one, NOW), Step::End(Phase::Expired));
         let rule = json!({ "name": "r", "uid": "u", "generation": 1 });
         one.spec.rule = Some(serde_json::from_value(rule).unwrap());
-        assert_eq!(next(&one, NOW), Step::End(Phase::Failed));
+        assert_eq!(next_step(&one, NOW), Step::End(Phase::Failed));
     }
 
     #[test]
@@ -263,7 +270,7 @@ mod tests {
 
     #[test]
     fn expiry_repeats_the_last_message() {
-        let why = |status: Value| why_ended(&remediation(status, None), Phase::Expired);
+        let why = |status: Value| end_message(&remediation(status, None), Phase::Expired);
         let yaml = "# shop/zen-remediator may not get pods\nkind: Role";
         assert_eq!(
             why(json!({ "conditions": [ready("Forbidden", yaml)] })),
@@ -277,8 +284,8 @@ mod tests {
     #[test]
     fn running_remediation_makes_target_busy() {
         let one = |phase: &str| remediation(json!({ "phase": phase, "targetUid": "u" }), None);
-        assert!(is_busy("u", [one("Running")].iter()));
-        assert!(!is_busy("v", [one("Running")].iter()));
-        assert!(!is_busy("u", [one("Proposed")].iter()));
+        assert!(is_target_busy("u", [one("Running")].iter()));
+        assert!(!is_target_busy("v", [one("Running")].iter()));
+        assert!(!is_target_busy("u", [one("Proposed")].iter()));
     }
 }

@@ -20,7 +20,7 @@ pub fn compile(verify: &Verify) -> Result<Program, cel::SyntaxError> {
 ///
 /// # Errors
 /// The object can't be read, or the expression fails or gives neither true nor false.
-pub fn holds(program: &Program, object: &Json) -> Result<bool, String> {
+pub fn evaluate(program: &Program, object: &Json) -> Result<bool, String> {
     let object = cel::from_json(&object.to_string(), DEPTH, MAX_VALUES)
         .map_err(|error| format!("the object can't be read: {error}"))?;
     let mut inputs = Inputs::default();
@@ -67,7 +67,7 @@ mod tests {
         let evaluate = |text: &str| {
             let verify = serde_json::from_value(json!({ "expression": text })).unwrap();
             let object = json!({ "status": { "ready": 3 } });
-            holds(&compile(&verify).unwrap(), &object)
+            evaluate(&compile(&verify).unwrap(), &object)
         };
         assert_eq!(evaluate("object.status.?ready.orValue(0) >= 3"), Ok(true));
         assert_eq!(evaluate("object.status.ready > 3"), Ok(false));

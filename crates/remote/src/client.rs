@@ -18,8 +18,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Code, Status, transport::Channel};
 use tracing::{info, warn};
 
-use self::{backoff::Backoff, link::RemoteSubscription, table::Table};
-use super::{ANSWER, MESSAGE, codec, pb};
+use self::{backoff::Backoff, link::RemoteSubscription, table::StateTable};
+use super::{MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES, codec, pb};
 use base::{Epoch, Holder, IngestorUid, LogId, SpecDigest, tasks::Tasks};
 use journal::{
     News, NewsCursor, SpecText, Subscription, SubscriptionError, Tally,
@@ -57,14 +57,14 @@ struct Shared {
     log: LogId,
     /// Name of the gateway's Pod; `None` if the gateway runs an earlier release, which does not send it.
     gateway: Option<Arc<str>>,
-    table: Mutex<Table>,
+    states: Mutex<StateTable>,
     fact_changes: watch::Sender<u64>,
     is_reachable: watch::Sender<bool>,
     /// Cancelled when this client and its subscriptions are dropped, or when the gateway has restarted with another
     /// journal, for example on a new disk. It ends the connection.
     stop: CancellationToken,
     /// Id of the journal that the gateway has now, if it restarted with another one than before.
-    successor: OnceLock<LogId>,
+    new_log_id: OnceLock<LogId>,
     tasks: Tasks,
 }
 
@@ -75,26 +75,26 @@ struct Shared {
 /// The gateway can't be reached now, or refuses the call.
 pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, ConnectError> {
     let client = Client::new(channel)
-        .max_decoding_message_size(ANSWER)
-        .max_encoding_message_size(MESSAGE);
-    let mut watching = client.clone();
+        .max_decoding_message_size(MAX_RESPONSE_BYTES)
+        .max_encoding_message_size(MAX_REQUEST_BYTES);
+    let mut watch_client = client.clone();
     let snapshot = async {
-        let mut updates = watching.watch(pb::WatchRequest {}).await?.into_inner();
-        let mut table = Table::default();
+        let mut updates = watch_client.watch(pb::WatchRequest {}).await?.into_inner();
+        let mut states = StateTable::default();
         let mut gateway = None;
         let log = loop {
             let update = updates.message().await?;
             let update = update.ok_or_else(|| Status::unavailable("nothing was told"))?;
             let log = LogId(update.log);
             gateway = gateway.or_else(|| codec::pod(&update.gateway));
-            if table.apply(update).map_err(malformed)? {
+            if states.apply(update).map_err(malformed_status)? {
                 break log;
             }
         };
-        Ok((log, gateway, table, updates))
+        Ok((log, gateway, states, updates))
     };
     let snapshot = tokio::time::timeout(CALL_TIMEOUT, snapshot).await;
-    let (log, gateway, table, updates) = snapshot
+    let (log, gateway, states, updates) = snapshot
         .map_err(|_elapsed| ConnectError::Silent)?
         .map_err(ConnectError::Refused)?;
     let stop = tasks.token().child_token();
@@ -102,17 +102,17 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
         client,
         log,
         gateway,
-        table: Mutex::new(table),
+        states: Mutex::new(states),
         fact_changes: watch::Sender::new(0),
         is_reachable: watch::Sender::new(true),
         stop: stop.clone(),
-        successor: OnceLock::new(),
+        new_log_id: OnceLock::new(),
         tasks: tasks.clone(),
     });
-    let watching = Arc::clone(&shared);
+    let task_shared = Arc::clone(&shared);
     tasks.spawn("journal source", async move {
-        let watch = watching.watch_states(updates);
-        watching.stop.run_until_cancelled(watch).await;
+        let watch = task_shared.watch_states(updates);
+        task_shared.stop.run_until_cancelled(watch).await;
     });
     Ok(Arc::new(Remote {
         shared,
@@ -126,7 +126,7 @@ fn stopped_error() -> SubscriptionError {
 }
 
 /// Awaits a call to the gateway. Returns an error text if the call takes longer than `CALL_TIMEOUT`.
-async fn in_time<T>(call: impl Future<Output = T>) -> Result<T, String> {
+async fn with_timeout<T>(call: impl Future<Output = T>) -> Result<T, String> {
     let answer = tokio::time::timeout(CALL_TIMEOUT, call).await;
     answer.map_err(|_elapsed| "no answer in time".to_owned())
 }
@@ -139,12 +139,12 @@ fn stream_ended() -> Status {
     Status::unavailable("the gateway ended the stream")
 }
 
-fn malformed(error: codec::Malformed) -> Status {
+fn malformed_status(error: codec::Malformed) -> Status {
     Status::data_loss(error.to_string())
 }
 
 /// Converts the failure of a gRPC call to the gateway into the error that the user of the journal gets.
-fn unreachable(status: &Status) -> SubscriptionError {
+fn unreachable_error(status: &Status) -> SubscriptionError {
     SubscriptionError::Unreachable(describe(status))
 }
 
@@ -155,13 +155,14 @@ impl Shared {
         let mut updates = Some(first_stream);
         let mut backoff = Backoff::default();
         loop {
-            let pause = tokio::time::sleep(backoff.next(rand::random()));
+            let retry_delay = tokio::time::sleep(backoff.next_delay(rand::random()));
             let reason = match updates.take() {
                 Some(updates) => self.receive_states(updates, None).await,
                 None => match self.reopen_watch().await {
                     Ok(updates) => {
                         backoff = Backoff::default();
-                        self.receive_states(updates, Some(Table::default())).await
+                        self.receive_states(updates, Some(StateTable::default()))
+                            .await
                     }
                     Err(status) => status,
                 },
@@ -172,15 +173,15 @@ impl Shared {
             if self.is_reachable.send_replace(false) {
                 warn!(log = %self.log, status = %reason, "a gateway can't be reached; it is tried again");
             }
-            pause.await;
+            retry_delay.await;
         }
     }
 
     async fn reopen_watch(&self) -> Result<tonic::Streaming<pb::Standing>, Status> {
         let mut client = self.client.clone();
-        let watching = tokio::time::timeout(CALL_TIMEOUT, client.watch(pb::WatchRequest {})).await;
-        let watching = watching.map_err(|_elapsed| Status::deadline_exceeded("no answer"))??;
-        Ok(watching.into_inner())
+        let response = tokio::time::timeout(CALL_TIMEOUT, client.watch(pb::WatchRequest {})).await;
+        let response = response.map_err(|_elapsed| Status::deadline_exceeded("no answer"))??;
+        Ok(response.into_inner())
     }
 
     /// Stores the event counts and states of Ingestors that the gateway sends, and returns why the stream ended. After
@@ -189,7 +190,7 @@ impl Shared {
     async fn receive_states(
         &self,
         mut updates: tonic::Streaming<pb::Standing>,
-        mut snapshot: Option<Table>,
+        mut snapshot: Option<StateTable>,
     ) -> Status {
         loop {
             let update = match updates.message().await {
@@ -198,20 +199,20 @@ impl Shared {
                 Err(status) => return status,
             };
             if LogId(update.log) != self.log {
-                self.record_successor(LogId(update.log));
+                self.on_journal_replaced(LogId(update.log));
                 return Status::unavailable("the gateway has another log");
             }
-            let changes_facts = snapshot.is_some() || Table::changes_facts(&update);
+            let changes_facts = snapshot.is_some() || StateTable::changes_facts(&update);
             let is_complete = match &mut snapshot {
-                Some(table) => table.apply(update),
-                None => self.table.lock().apply(update),
+                Some(states) => states.apply(update),
+                None => self.states.lock().apply(update),
             };
             match is_complete {
-                Err(error) => return malformed(error),
+                Err(error) => return malformed_status(error),
                 Ok(false) => {}
                 Ok(true) => {
-                    if let Some(table) = snapshot.take() {
-                        self.table.lock().replace(table);
+                    if let Some(states) = snapshot.take() {
+                        self.states.lock().replace(states);
                         self.is_reachable.send_replace(true);
                         info!(log = %self.log, "a gateway can be reached again");
                     }
@@ -224,8 +225,8 @@ impl Shared {
     }
 
     /// Records that the gateway has restarted with the new journal `log`, and stops this client.
-    fn record_successor(&self, log: LogId) {
-        if log != self.log && self.successor.set(log).is_ok() {
+    fn on_journal_replaced(&self, log: LogId) {
+        if log != self.log && self.new_log_id.set(log).is_ok() {
             warn!(log = %self.log, now = %log, "a gateway came back with another log");
             self.stop.cancel();
         }
@@ -242,15 +243,15 @@ impl Shared {
 impl Remote {
     /// Returns a watch channel that says whether the gateway is reachable.
     #[must_use]
-    pub fn reached(&self) -> watch::Receiver<bool> {
+    pub fn reachability(&self) -> watch::Receiver<bool> {
         self.shared.is_reachable.subscribe()
     }
 
     /// Waits until the gateway has another journal, for example after a restart with a new disk, and returns the id
     /// of that journal. From then on all calls to the old one fail.
-    pub async fn succeeded(&self) -> LogId {
+    pub async fn wait_for_new_journal(&self) -> LogId {
         self.shared.stop.cancelled().await;
-        match self.shared.successor.get() {
+        match self.shared.new_log_id.get() {
             Some(log) => *log,
             // The client was stopped for another reason, so no new journal will come.
             None => std::future::pending().await,
@@ -280,10 +281,10 @@ impl Queues for Remote {
         let mut client = self.shared.client.clone();
         async move {
             self.shared.ensure_running()?;
-            let answer = in_time(client.highest_epoch(pb::HighestEpochRequest {})).await;
+            let answer = with_timeout(client.highest_epoch(pb::HighestEpochRequest {})).await;
             let answer = answer.map_err(SubscriptionError::Unreachable)?;
-            let answer = answer.map_err(|status| unreachable(&status))?;
-            codec::epoch(answer.into_inner().epoch)
+            let answer = answer.map_err(|status| unreachable_error(&status))?;
+            codec::parse_epoch(answer.into_inner().epoch)
                 .map_err(|error| SubscriptionError::Unreachable(error.to_string()))
         }
         .boxed()
@@ -300,36 +301,36 @@ impl IngestorStates for Remote {
     }
 
     fn tallies(&self) -> Vec<(IngestorUid, Tally)> {
-        let table = self.shared.table.lock();
-        let all = table.tallies.iter();
+        let states = self.shared.states.lock();
+        let all = states.tallies.iter();
         all.map(|(uid, tally)| (uid.clone(), *tally)).collect()
     }
 
     fn tally(&self, ingestor: &IngestorUid) -> Tally {
-        let table = self.shared.table.lock();
-        table.tallies.get(ingestor).copied().unwrap_or_default()
+        let states = self.shared.states.lock();
+        states.tallies.get(ingestor).copied().unwrap_or_default()
     }
 
     fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
-        self.shared.table.lock().facts.get(ingestor).cloned()
+        self.shared.states.lock().facts.get(ingestor).cloned()
     }
 
     fn all_facts(&self) -> Vec<(IngestorUid, Facts)> {
-        let facts = self.shared.table.lock().facts.clone();
+        let facts = self.shared.states.lock().facts.clone();
         facts.into_iter().collect()
     }
 
     /// Returns the changes of Ingestors' event counts and states since the cursor `since`. One change log covers both,
     /// so both parts of the next cursor (`heard`) are equal.
     fn news(&self, since: NewsCursor) -> News {
-        let mut table = self.shared.table.lock();
-        let (cursor, changed) = table.changes.since(since.tallies);
+        let mut states = self.shared.states.lock();
+        let (cursor, changed) = states.changes.since(since.tallies);
         let tallies = changed.clone().map(|uid| {
-            let tally = table.tallies.get(&uid).copied();
+            let tally = states.tallies.get(&uid).copied();
             (uid, tally)
         });
         let facts = changed.map(|uid| {
-            let facts = table.facts.get(&uid).cloned();
+            let facts = states.facts.get(&uid).cloned();
             (uid, facts)
         });
         News {
@@ -350,7 +351,7 @@ impl IngestorStates for Remote {
         let ingestor = ingestor.0.as_ref().to_owned();
         let mut client = self.shared.client.clone();
         async move {
-            let answer = in_time(client.in_force(pb::InForceRequest { ingestor })).await;
+            let answer = with_timeout(client.in_force(pb::InForceRequest { ingestor })).await;
             let response = answer.ok()?.ok()?.into_inner();
             let text = Arc::<str>::from(response.text?);
             Some(SpecText {
@@ -367,15 +368,15 @@ impl Intake for Remote {
         let mut client = self.shared.client.clone();
         async move {
             let count_before = batch.events.len();
-            let fits = |event: &Sourced| event.body.len() <= codec::MOST_BODY;
+            let fits = |event: &Sourced| event.body.len() <= codec::MAX_SOURCE_BODY;
             batch.events.retain(fits);
             let too_large = u64::try_from(count_before - batch.events.len()).unwrap_or(u64::MAX);
             let running = self.shared.ensure_running();
             running.map_err(|error| NotTaken::Unreachable(error.to_string()))?;
             let messages = futures::stream::iter(codec::from_batch(batch));
-            let answer = in_time(client.append(messages)).await;
+            let answer = with_timeout(client.append(messages)).await;
             let mut counts = match answer.map_err(NotTaken::Unreachable)? {
-                Ok(response) => codec::outcome(response.into_inner()),
+                Ok(response) => codec::parse_append_response(response.into_inner()),
                 Err(status) if status.code() == Code::Unimplemented => Err(NotTaken::Unsupported),
                 Err(status) => Err(NotTaken::Unreachable(describe(&status))),
             }?;
@@ -391,7 +392,7 @@ impl Intake for Remote {
         async move {
             let reporting = client.report_stored(pb::ReportStoredRequest { count, limit });
             // The next report comes soon, and a gateway that can't be reached is logged elsewhere.
-            drop(in_time(reporting).await);
+            drop(with_timeout(reporting).await);
         }
         .boxed()
     }
@@ -401,13 +402,25 @@ impl Intake for Remote {
         async move {
             let running = self.shared.ensure_running();
             running.map_err(|error| NotSent::Unreachable(error.to_string()))?;
-            let answer = in_time(client.send(codec::from_sending(sending))).await;
+            let answer = with_timeout(client.send(codec::from_sending(sending))).await;
             match answer.map_err(NotSent::Unreachable)? {
-                Ok(response) => codec::sent(response.into_inner()),
+                Ok(response) => codec::parse_send_response(response.into_inner()),
                 Err(status) if status.code() == Code::Unimplemented => Err(NotSent::Unsupported),
                 Err(status) => Err(NotSent::Unreachable(status.to_string())),
             }
         }
         .boxed()
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Remote {
+    pub fn reached(&self) -> watch::Receiver<bool> {
+        self.reachability()
+    }
+
+    pub async fn succeeded(&self) -> LogId {
+        self.wait_for_new_journal().await
     }
 }

@@ -17,9 +17,11 @@ use super::{
     pb::{self, failed::Why},
 };
 
-pub use batch::{Incoming, MOST_BODY, batch, from_batch, from_outcome, outcome};
+pub use batch::{
+    Incoming, MAX_SOURCE_BODY, batch, from_batch, from_outcome, parse_append_response,
+};
 pub use event::{from_record, record};
-pub use sending::{from_sending, from_sent, sending, sent};
+pub use sending::{from_sending, from_sent, parse_send_response, sending};
 pub use states::{facts, from_facts, from_tally, tally};
 
 /// The longest UID of an Ingestor, in bytes. A UUID has 36; other UIDs may be longer.
@@ -32,7 +34,7 @@ pub struct Malformed(pub &'static str);
 
 // === names and numbers ===
 
-pub fn ingestor(text: String) -> Result<IngestorUid, Malformed> {
+pub fn parse_ingestor_uid(text: String) -> Result<IngestorUid, Malformed> {
     if text.is_empty() || text.len() > MAX_UID {
         return Err(Malformed("an Ingestor's UID has 1 to 256 bytes"));
     }
@@ -47,7 +49,7 @@ pub fn pod(text: &str) -> Option<Arc<str>> {
 }
 
 /// Parses the identity of a core's process: `pod#incarnation`. The incarnation rises when the Pod restarts.
-pub fn holder(text: &str) -> Result<Holder, Malformed> {
+pub fn parse_holder(text: &str) -> Result<Holder, Malformed> {
     let holder = text.parse::<names::Holder>();
     let holder = holder.map_err(|_invalid| Malformed("a holder is `pod#incarnation`"))?;
     Ok(Holder::from(&holder))
@@ -69,7 +71,7 @@ pub fn buckets(numbers: &[u32]) -> Result<Vec<Bucket>, Malformed> {
 }
 
 /// Parses the epoch of a bucket, a number below 2^52 that rises with each assignment of the bucket.
-pub fn epoch(number: u64) -> Result<Epoch, Malformed> {
+pub fn parse_epoch(number: u64) -> Result<Epoch, Malformed> {
     if number > MOST {
         return Err(Malformed("an epoch is below 2^52"));
     }
@@ -84,7 +86,7 @@ fn parse_position(number: u64) -> Result<Position, Malformed> {
 }
 
 /// Parses the SHA-256 digest of a decision spec, the text of an Ingestor's rules for its events.
-pub fn digest(bytes: &[u8]) -> Result<SpecDigest, Malformed> {
+pub fn parse_digest(bytes: &[u8]) -> Result<SpecDigest, Malformed> {
     Ok(SpecDigest(parse_array(bytes, "a digest has 32 bytes")?))
 }
 
@@ -94,14 +96,14 @@ fn parse_array<const N: usize>(bytes: &[u8], rule: &'static str) -> Result<[u8; 
 
 // === claims ===
 
-pub fn claims(claims: Vec<pb::Claim>) -> Result<Vec<Claim>, Malformed> {
+pub fn parse_claims(claims: Vec<pb::Claim>) -> Result<Vec<Claim>, Malformed> {
     if claims.len() > usize::from(BUCKETS) {
         return Err(Malformed("more claims than there are buckets"));
     }
     let parse = |claim: pb::Claim| {
         Ok(Claim {
             bucket: parse_bucket(claim.bucket)?,
-            epoch: claim.epoch.map(epoch).transpose()?,
+            epoch: claim.epoch.map(parse_epoch).transpose()?,
         })
     };
     claims.into_iter().map(parse).collect()
@@ -122,15 +124,15 @@ pub(crate) fn claim_at(bucket: Bucket, epoch: Epoch) -> pb::Claim {
 }
 
 /// Parses a refusal that names the current owner of a bucket. The owner's name is empty if no core owns the bucket.
-pub fn fenced(fenced: pb::Fenced) -> Result<Fenced, Malformed> {
+pub fn parse_fenced(fenced: pb::Fenced) -> Result<Fenced, Malformed> {
     let holder = if fenced.holder.is_empty() {
         Holder("".into())
     } else {
-        holder(&fenced.holder)?
+        parse_holder(&fenced.holder)?
     };
     Ok(Fenced {
         bucket: parse_bucket(fenced.bucket)?,
-        epoch: epoch(fenced.epoch)?,
+        epoch: parse_epoch(fenced.epoch)?,
         holder,
     })
 }
@@ -147,7 +149,7 @@ pub fn from_fenced(fenced: &Fenced) -> pb::Fenced {
 // === fetches and commits ===
 
 /// Parses the limits of a fetch, and caps them at the maximum number and size of events in one answer.
-pub fn limit(records: u32, bytes: u64) -> Result<FetchLimit, Malformed> {
+pub fn parse_fetch_limit(records: u32, bytes: u64) -> Result<FetchLimit, Malformed> {
     let records = NonZeroU32::new(records.min(FETCH_RECORDS));
     Ok(FetchLimit {
         records: records.ok_or(Malformed("a fetch is of one record at least"))?,
@@ -156,11 +158,11 @@ pub fn limit(records: u32, bytes: u64) -> Result<FetchLimit, Malformed> {
 }
 
 /// Parses the journal position after which a fetch begins. `None`: it begins with the oldest event.
-pub fn after(after: Option<u64>) -> Result<Option<Position>, Malformed> {
+pub fn parse_after(after: Option<u64>) -> Result<Option<Position>, Malformed> {
     after.map(parse_position).transpose()
 }
 
-fn parse_end(end: i32) -> Result<End, Malformed> {
+fn parse_outcome(end: i32) -> Result<End, Malformed> {
     match pb::End::try_from(end) {
         Ok(pb::End::Filtered) => Ok(End::Filtered),
         Ok(pb::End::Deduplicated) => Ok(End::Deduplicated),
@@ -170,7 +172,7 @@ fn parse_end(end: i32) -> Result<End, Malformed> {
     }
 }
 
-const fn from_end(end: End) -> pb::End {
+const fn encode_outcome(end: End) -> pb::End {
     match end {
         End::Filtered => pb::End::Filtered,
         End::Deduplicated => pb::End::Deduplicated,
@@ -192,7 +194,7 @@ fn parse_items(counts: Option<pb::Counts>) -> Result<Items, Malformed> {
     })
 }
 
-fn from_items(items: &Items) -> pb::Counts {
+fn encode_items(items: &Items) -> pb::Counts {
     pb::Counts {
         observed: u64::from(items.observed),
         filtered: u64::from(items.filtered),
@@ -203,16 +205,16 @@ fn from_items(items: &Items) -> pb::Counts {
 
 /// Parses the outcome of one event, with its dead letters.
 pub fn ended(ended: pb::Ended) -> Result<Ended, Malformed> {
-    let letter = |letter: pb::Letter| Letter {
+    let parse_letter = |letter: pb::Letter| Letter {
         index: letter.index,
         reason: letter.reason.into(),
         message: letter.message,
     };
     Ok(Ended {
         position: parse_position(ended.position)?,
-        end: parse_end(ended.end)?,
+        end: parse_outcome(ended.end)?,
         items: parse_items(ended.items)?,
-        letters: ended.letters.into_iter().map(letter).collect(),
+        letters: ended.letters.into_iter().map(parse_letter).collect(),
         observation: ended.observation.map(Into::into),
     })
 }
@@ -222,16 +224,16 @@ pub fn ended(ended: pb::Ended) -> Result<Ended, Malformed> {
 #[must_use]
 pub fn from_ended(ended: Ended) -> pb::Ended {
     let max_message = PIECE_BYTES / ended.letters.len().max(1);
-    let letter = |letter: Letter| pb::Letter {
+    let encode_letter = |letter: Letter| pb::Letter {
         index: letter.index,
         reason: letter.reason.as_ref().to_owned(),
         message: truncated(letter.message, max_message),
     };
     pb::Ended {
         position: ended.position.0,
-        end: from_end(ended.end).into(),
-        items: Some(from_items(&ended.items)),
-        letters: ended.letters.into_iter().map(letter).collect(),
+        end: encode_outcome(ended.end).into(),
+        items: Some(encode_items(&ended.items)),
+        letters: ended.letters.into_iter().map(encode_letter).collect(),
         observation: ended.observation.map(Into::into),
     }
 }
@@ -256,9 +258,9 @@ pub fn from_error(error: SubscriptionError) -> Option<Why> {
 }
 
 /// Parses the reason that a gateway gives for a failed call.
-pub fn error(why: Option<Why>) -> Result<SubscriptionError, Malformed> {
+pub fn parse_error(why: Option<Why>) -> Result<SubscriptionError, Malformed> {
     match why {
-        Some(Why::Fenced(owner)) => Ok(fenced(owner)?.into()),
+        Some(Why::Fenced(owner)) => Ok(parse_fenced(owner)?.into()),
         Some(Why::Disk(why)) => Ok(SubscriptionError::Disk(why)),
         Some(Why::Unreachable(why)) => Ok(SubscriptionError::Unreachable(why)),
         None => Err(Malformed("a failure says why")),
@@ -273,6 +275,15 @@ pub fn shared(text: String) -> Arc<str> {
 
 #[cfg(test)]
 pub(super) use tests::event as arbitrary;
+
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    MAX_SOURCE_BODY as MOST_BODY, parse_after as after, parse_append_response as outcome,
+    parse_claims as claims, parse_digest as digest, parse_epoch as epoch, parse_error as error,
+    parse_fenced as fenced, parse_fetch_limit as limit, parse_holder as holder,
+    parse_ingestor_uid as ingestor, parse_send_response as sent,
+};
 
 #[cfg(test)]
 mod tests;

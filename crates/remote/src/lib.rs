@@ -33,10 +33,10 @@ use journal::Source;
 
 /// Maximum size of a message from a core to a gateway, in bytes. Each connection can make the gateway hold one such
 /// message in memory before the request counts towards the limit `MAX_CALLS`.
-pub const MESSAGE: usize = 1024 * 1024;
+pub const MAX_REQUEST_BYTES: usize = 1024 * 1024;
 
 /// Maximum size of a message from a gateway to a core, in bytes. The largest content is a decision spec.
-pub const ANSWER: usize = 2 * 1024 * 1024;
+pub const MAX_RESPONSE_BYTES: usize = 2 * 1024 * 1024;
 
 /// Maximum size of a decision spec that a gateway sends, in bytes: above the 1.5 MiB that the API server stores.
 const MAX_SPEC: usize = 1792 * 1024;
@@ -62,3 +62,7 @@ const FETCH_RECORDS: u32 = 4_096;
 
 /// Maximum size of an event's body that cores and gateways exchange, in bytes: above the limit of the journal.
 const MAX_BODY: usize = 32 * 1024 * 1024;
+
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{MAX_REQUEST_BYTES as MESSAGE, MAX_RESPONSE_BYTES as ANSWER};

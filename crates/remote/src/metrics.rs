@@ -74,7 +74,7 @@ impl Metrics {
     }
 
     /// Counts a refused request of a core, and logs the first refusal for each pair of core and reason.
-    pub(super) fn refuse(&self, peer: &PeerIdentity, reason: RefusalReason, why: &str) {
+    pub(super) fn count_refusal(&self, peer: &PeerIdentity, reason: RefusalReason, why: &str) {
         let peer = &*peer.to_string();
         self.refused.with_label_values(&[reason.as_str()]).inc();
         if self.logged.first(peer, reason) {

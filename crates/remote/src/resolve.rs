@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tracing::{info, warn};
 
-use self::roster::{ResolvedAddresses, Roster, Step};
+use self::roster::{JournalRoutes, ResolvedAddresses, RouteChange};
 use super::client::{self, Remote};
 use base::{LogId, tasks::Tasks};
 use journal::Source;
@@ -32,7 +32,7 @@ use peer::{Credentials, Expected, Role};
 pub use JournalChange as Change;
 
 /// How often a core looks up the names in `--gateways`.
-pub const EVERY: Duration = Duration::from_secs(2);
+pub const LOOKUP_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long the lookup of a gateway's name may take before it counts as failed.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -102,10 +102,10 @@ pub fn follow(
         tasks: tasks.clone(),
         changes,
         addresses: ResolvedAddresses::default(),
-        roster: Roster::default(),
+        journals: JournalRoutes::default(),
         failing_entries: BTreeSet::new(),
         gateways: BTreeMap::new(),
-        pending: FuturesUnordered::new(),
+        connection_events: FuturesUnordered::new(),
     };
     tasks.spawn("gateways", async move {
         stop.run_until_cancelled(resolver.run()).await;
@@ -117,10 +117,10 @@ pub fn follow(
 /// no longer a gateway's.
 struct Gateway {
     removed: CancellationToken,
-    source: Option<Arc<Remote>>,
+    client: Option<Arc<Remote>>,
 }
 
-enum Outcome {
+enum ConnectionEvent {
     Connected(Arc<Remote>),
     /// The gateway has restarted with another journal, the successor of the one that this client reads.
     JournalReplaced,
@@ -133,24 +133,24 @@ struct Resolver {
     tasks: Tasks,
     changes: mpsc::Sender<JournalChange>,
     addresses: ResolvedAddresses,
-    roster: Roster,
+    journals: JournalRoutes,
     /// Entries of `--gateways` whose last lookup failed. Only the first of several failures in a row is logged.
     failing_entries: BTreeSet<String>,
     gateways: BTreeMap<SocketAddr, Gateway>,
-    pending: FuturesUnordered<BoxFuture<'static, (SocketAddr, Outcome)>>,
+    connection_events: FuturesUnordered<BoxFuture<'static, (SocketAddr, ConnectionEvent)>>,
 }
 
 impl Resolver {
     async fn run(mut self) {
-        let mut ticks = tokio::time::interval(EVERY);
+        let mut ticks = tokio::time::interval(LOOKUP_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let changes = self.changes.clone();
         loop {
             tokio::select! {
                 () = changes.closed() => return,
                 _ = ticks.tick() => self.resolve_addresses().await,
-                Some((address, outcome)) = self.pending.next() => {
-                    self.handle_outcome(address, outcome).await;
+                Some((address, event)) = self.connection_events.next() => {
+                    self.handle_event(address, event).await;
                 }
             }
         }
@@ -185,21 +185,27 @@ impl Resolver {
             if let Some(gateway) = self.gateways.remove(&address) {
                 gateway.removed.cancel();
             }
-            let steps = self.roster.remove_address(address);
+            let steps = self.journals.remove_address(address);
             self.publish(steps).await;
         }
         for address in diff.added {
             info!(%address, "a gateway's address appeared");
             let removed = CancellationToken::new();
             let source = None;
-            self.gateways.insert(address, Gateway { removed, source });
+            self.gateways.insert(
+                address,
+                Gateway {
+                    removed,
+                    client: source,
+                },
+            );
             self.start_connecting(address);
         }
         let gateways = &self.gateways;
-        let steps = self.roster.prefer_reachable(|address| {
+        let steps = self.journals.prefer_reachable(|address| {
             let gateway = gateways.get(&address);
-            let source = gateway.and_then(|gateway| gateway.source.as_ref());
-            source.is_some_and(|source| *source.reached().borrow())
+            let source = gateway.and_then(|gateway| gateway.client.as_ref());
+            source.is_some_and(|source| *source.reachability().borrow())
         });
         self.publish(steps).await;
     }
@@ -226,42 +232,42 @@ impl Resolver {
                 tokio::time::sleep(RECONNECT_DELAY).await;
             }
         };
-        let outcome = async move {
+        let next_event = async move {
             tokio::select! {
-                () = removed.cancelled() => (address, Outcome::AddressRemoved),
-                source = connecting => (address, Outcome::Connected(source)),
+                () = removed.cancelled() => (address, ConnectionEvent::AddressRemoved),
+                source = connecting => (address, ConnectionEvent::Connected(source)),
             }
         };
-        self.pending.push(outcome.boxed());
+        self.connection_events.push(next_event.boxed());
     }
 
     /// Reacts to a connection event at a gateway's address. Reports a newly connected journal to the core, or connects
     /// again if the gateway has restarted with another journal.
-    async fn handle_outcome(&mut self, address: SocketAddr, outcome: Outcome) {
+    async fn handle_event(&mut self, address: SocketAddr, event: ConnectionEvent) {
         let Some(gateway) = self.gateways.get_mut(&address) else {
             return;
         };
-        match outcome {
+        match event {
             // The address was removed and added again, and a newer attempt is running.
-            Outcome::AddressRemoved => {}
-            Outcome::Connected(source) => {
+            ConnectionEvent::AddressRemoved => {}
+            ConnectionEvent::Connected(source) => {
                 let log = source.log();
                 info!(%address, %log, "a gateway is reached");
-                gateway.source = Some(Arc::clone(&source));
+                gateway.client = Some(Arc::clone(&source));
                 let removed = gateway.removed.clone();
                 let watching = async move {
                     tokio::select! {
-                        () = removed.cancelled() => (address, Outcome::AddressRemoved),
-                        _ = source.succeeded() => (address, Outcome::JournalReplaced),
+                        () = removed.cancelled() => (address, ConnectionEvent::AddressRemoved),
+                        _ = source.wait_for_new_journal() => (address, ConnectionEvent::JournalReplaced),
                     }
                 };
-                self.pending.push(watching.boxed());
-                let step = self.roster.add_address(address, log);
+                self.connection_events.push(watching.boxed());
+                let step = self.journals.add_address(address, log);
                 self.publish(step.into_iter().collect()).await;
             }
-            Outcome::JournalReplaced => {
-                gateway.source = None;
-                let steps = self.roster.remove_address(address);
+            ConnectionEvent::JournalReplaced => {
+                gateway.client = None;
+                let steps = self.journals.remove_address(address);
                 self.publish(steps).await;
                 self.start_connecting(address);
             }
@@ -269,13 +275,13 @@ impl Resolver {
     }
 
     /// Tells the core which journals to begin and to stop reading.
-    async fn publish(&mut self, steps: Vec<Step>) {
+    async fn publish(&mut self, steps: Vec<RouteChange>) {
         for step in steps {
             let change = match step {
-                Step::Detach(log) => JournalChange::Detached(log),
-                Step::Attach(_, address) => {
+                RouteChange::Detach(log) => JournalChange::Detached(log),
+                RouteChange::Attach(_, address) => {
                     let gateway = self.gateways.get(&address);
-                    let Some(source) = gateway.and_then(|gateway| gateway.source.clone()) else {
+                    let Some(source) = gateway.and_then(|gateway| gateway.client.clone()) else {
                         continue;
                     };
                     JournalChange::Attached(source)
@@ -286,3 +292,7 @@ impl Resolver {
         }
     }
 }
+
+/// Name of [`LOOKUP_INTERVAL`] in earlier releases.
+#[doc(hidden)]
+pub use LOOKUP_INTERVAL as EVERY;

@@ -20,7 +20,7 @@ use tracing::debug;
 
 use self::{outbox::Outbox, sessions::Sessions, state_feed::StateFeed};
 use super::{
-    ANSWER, MESSAGE, codec,
+    MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES, codec,
     limit::{SourceLimit, Unlimited},
     metrics::{Metrics, RefusalReason},
     pb,
@@ -46,13 +46,13 @@ pub struct Served {
 
 #[derive(Debug)]
 struct Shared {
-    source: Arc<dyn Source>,
-    map: Arc<dyn MapView>,
+    journal: Arc<dyn Source>,
+    shard_map: Arc<dyn MapView>,
     state_feed: StateFeed,
     sessions: Sessions,
     watcher_permits: Arc<Semaphore>,
     /// Limits how many events from sources inside the cluster the cores may store in the journal.
-    limit: Arc<dyn SourceLimit>,
+    source_limit: Arc<dyn SourceLimit>,
     /// Limits how many batches of events from cores are stored at once.
     batch_permits: Semaphore,
     metrics: Metrics,
@@ -89,9 +89,9 @@ pub fn service_within(
     let served = Served {
         shared: Arc::new(Shared {
             state_feed: StateFeed::new(Arc::clone(&source)),
-            source,
-            map,
-            limit,
+            journal: source,
+            shard_map: map,
+            source_limit: limit,
             sessions: Sessions::default(),
             watcher_permits: Arc::new(Semaphore::new(MAX_WATCHERS)),
             batch_permits: Semaphore::new(append::MAX_BATCHES),
@@ -100,8 +100,8 @@ pub fn service_within(
         }),
     };
     Ok(pb::journal_server::JournalServer::new(served)
-        .max_decoding_message_size(MESSAGE)
-        .max_encoding_message_size(ANSWER))
+        .max_decoding_message_size(MAX_REQUEST_BYTES)
+        .max_encoding_message_size(MAX_RESPONSE_BYTES))
 }
 
 /// Returns the identity that a core's certificate proved.
@@ -175,9 +175,9 @@ impl pb::journal_server::Journal for Served {
         request: Request<pb::InForceRequest>,
     ) -> Result<Response<pb::InForceResponse>, Status> {
         let peer = peer_identity(&request)?;
-        let ingestor = codec::ingestor(request.into_inner().ingestor);
-        let ingestor = ingestor.map_err(|error| self.shared.malformed(&peer, error))?;
-        let spec = self.shared.source.spec_in_force(&ingestor).await;
+        let ingestor = codec::parse_ingestor_uid(request.into_inner().ingestor);
+        let ingestor = ingestor.map_err(|error| self.shared.reject_malformed(&peer, error))?;
+        let spec = self.shared.journal.spec_in_force(&ingestor).await;
         let text = spec.map(|spec| spec.text.as_ref().to_owned());
         Ok(Response::new(pb::InForceResponse { text }))
     }
@@ -187,7 +187,7 @@ impl pb::journal_server::Journal for Served {
         request: Request<pb::HighestEpochRequest>,
     ) -> Result<Response<pb::HighestEpochResponse>, Status> {
         peer_identity(&request)?;
-        let epoch = self.shared.source.highest_epoch().await;
+        let epoch = self.shared.journal.highest_epoch().await;
         let epoch = epoch.map_err(|error| to_status(&error))?.0;
         Ok(Response::new(pb::HighestEpochResponse { epoch }))
     }
@@ -209,7 +209,7 @@ impl pb::journal_server::Journal for Served {
         peer_identity(&request)?;
         let pb::ReportStoredRequest { count, limit } = request.into_inner();
         let stored = StoredObservations { count, limit };
-        self.shared.source.report_stored(stored).await;
+        self.shared.journal.report_stored(stored).await;
         Ok(Response::new(pb::ReportStoredResponse {}))
     }
 
@@ -219,17 +219,23 @@ impl pb::journal_server::Journal for Served {
         request: Request<pb::SendRequest>,
     ) -> Result<Response<pb::SendResponse>, Status> {
         let peer = peer_identity(&request)?;
-        let sending = codec::sending(request.into_inner());
-        let sending = sending.map_err(|error| self.shared.malformed(&peer, error))?;
-        self.shared.check_holder(&peer, &sending.holder)?;
-        let bucket = Bucket::of(&sending.destination);
-        let owner = self.shared.map.bucket(bucket);
-        let sent = match view::refusal(owner, &sending.holder, bucket, sending.epoch) {
+        let send_request = codec::sending(request.into_inner());
+        let send_request =
+            send_request.map_err(|error| self.shared.reject_malformed(&peer, error))?;
+        self.shared.check_holder(&peer, &send_request.holder)?;
+        let bucket = Bucket::of(&send_request.destination);
+        let owner = self.shared.shard_map.bucket(bucket);
+        let result = match view::fenced_by_shard_map(
+            owner,
+            &send_request.holder,
+            bucket,
+            send_request.epoch,
+        ) {
             Some(fenced) => Err(fenced.into()),
-            None => self.shared.source.send(sending).await,
+            None => self.shared.journal.send(send_request).await,
         };
         let unsupported = || Status::unimplemented("this gateway sends nothing");
-        let response = codec::from_sent(sent).ok_or_else(unsupported)?;
+        let response = codec::from_sent(result).ok_or_else(unsupported)?;
         Ok(Response::new(response))
     }
 }
@@ -242,7 +248,8 @@ impl Shared {
         match &peer.pod {
             Some(certified_pod) if **certified_pod != *pod => {
                 let why = format!("the certificate is of pod {certified_pod}, not of {pod}");
-                self.metrics.refuse(peer, RefusalReason::Holder, &why);
+                self.metrics
+                    .count_refusal(peer, RefusalReason::Holder, &why);
                 Err(Status::permission_denied(why))
             }
             Some(_) | None => Ok(()),
@@ -250,9 +257,10 @@ impl Shared {
     }
 
     /// Counts a core's message that breaks a rule of the protocol, and returns the gRPC status that says so.
-    fn malformed(&self, peer: &PeerIdentity, error: codec::Malformed) -> Status {
+    fn reject_malformed(&self, peer: &PeerIdentity, error: codec::Malformed) -> Status {
         let why = error.to_string();
-        self.metrics.refuse(peer, RefusalReason::Malformed, &why);
+        self.metrics
+            .count_refusal(peer, RefusalReason::Malformed, &why);
         Status::invalid_argument(why)
     }
 }

@@ -10,19 +10,19 @@ use journal::{Ended, Fetched};
 /// Splits the answer to a fetch into messages. A large body continues in `Part` messages. The final message has `last`
 /// set, and its `end` says whether the Ingestor's queue has no more events.
 pub(super) fn split_records(call: u64, fetched: Fetched) -> Vec<pb::tell::What> {
-    let mut pieces = Vec::new();
+    let mut messages = Vec::new();
     let (mut batch, mut size) = (Vec::new(), 0);
     for record in fetched.records {
         let (head, mut body_rest) = codec::from_record(record, PIECE_BYTES);
         size += head.encoded_len();
         batch.push(head);
         if size >= PIECE_BYTES {
-            pieces.push(records_message(call, std::mem::take(&mut batch)));
+            messages.push(records_message(call, std::mem::take(&mut batch)));
             size = 0;
         }
         while !body_rest.is_empty() {
             let body = body_rest.split_to(body_rest.len().min(PIECE_BYTES));
-            pieces.push(pb::tell::What::Part(pb::Part {
+            messages.push(pb::tell::What::Part(pb::Part {
                 call,
                 body,
                 last: false,
@@ -30,17 +30,17 @@ pub(super) fn split_records(call: u64, fetched: Fetched) -> Vec<pb::tell::What> 
             }));
         }
     }
-    if !batch.is_empty() || pieces.is_empty() {
-        pieces.push(records_message(call, batch));
+    if !batch.is_empty() || messages.is_empty() {
+        messages.push(records_message(call, batch));
     }
-    match pieces.last_mut() {
+    match messages.last_mut() {
         Some(pb::tell::What::Records(records)) => {
             (records.last, records.end) = (true, fetched.end);
         }
         Some(pb::tell::What::Part(part)) => (part.last, part.end) = (true, fetched.end),
         Some(_) | None => {}
     }
-    pieces
+    messages
 }
 
 const fn records_message(call: u64, records: Vec<pb::Record>) -> pb::tell::What {
@@ -53,9 +53,9 @@ const fn records_message(call: u64, records: Vec<pb::Record>) -> pb::tell::What 
 }
 
 /// Cuts outcomes of events into lists that each fit into a message.
-pub(super) fn split_ends(ends: Vec<Ended>) -> Vec<Vec<pb::Ended>> {
-    let ends = ends.into_iter().map(codec::from_ended);
-    split_by_size(ends, pb::Ended::encoded_len)
+pub(super) fn split_outcomes(outcomes: Vec<Ended>) -> Vec<Vec<pb::Ended>> {
+    let outcomes = outcomes.into_iter().map(codec::from_ended);
+    split_by_size(outcomes, pb::Ended::encoded_len)
 }
 
 /// Cuts UIDs of Ingestors into lists that each fit into a message.

@@ -12,7 +12,7 @@ use journal::Fenced;
 
 /// Core that owns a bucket according to a `ShardMap`, the object with the owners of all buckets.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Named {
+pub struct BucketOwner {
     pub version: u64,
     pub holder: Holder,
     /// Version of the `ShardMap` that first gave the bucket to this core.
@@ -22,7 +22,7 @@ pub struct Named {
 /// Newest `ShardMap` that a gateway knows. It tells which core owns which bucket.
 pub trait MapView: Send + Sync + fmt::Debug + 'static {
     /// Returns the owner of a bucket in the newest `ShardMap`. `None`: there is no map yet, or no owner.
-    fn bucket(&self, bucket: Bucket) -> Option<Named>;
+    fn bucket(&self, bucket: Bucket) -> Option<BucketOwner>;
 
     /// Returns a counter that rises with every new `ShardMap`.
     fn changes(&self) -> watch::Receiver<u64>;
@@ -35,7 +35,7 @@ pub struct NoMap {
 }
 
 impl MapView for NoMap {
-    fn bucket(&self, _: Bucket) -> Option<Named> {
+    fn bucket(&self, _: Bucket) -> Option<BucketOwner> {
         None
     }
 
@@ -47,8 +47,8 @@ impl MapView for NoMap {
 /// Returns a refusal for the core `holder` if the `ShardMap` assigns the bucket to another core. An epoch is a version
 /// of the map, so a map older than `epoch` is outdated and refuses nothing.
 #[must_use]
-pub fn refusal(
-    owner: Option<Named>,
+pub fn fenced_by_shard_map(
+    owner: Option<BucketOwner>,
     holder: &Holder,
     bucket: Bucket,
     epoch: Epoch,
@@ -61,6 +61,10 @@ pub fn refusal(
     })
 }
 
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{BucketOwner as Named, fenced_by_shard_map as refusal};
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -69,13 +73,13 @@ mod tests {
     fn only_newer_map_with_other_owner_refuses() {
         let (me, other) = (Holder("core-0#2".into()), Holder("core-1#1".into()));
         let named = |version, holder: &Holder| {
-            Some(Named {
+            Some(BucketOwner {
                 version,
                 holder: holder.clone(),
                 epoch: Epoch(6),
             })
         };
-        let refused = |named| refusal(named, &me, Bucket(3), Epoch(7));
+        let refused = |named| fenced_by_shard_map(named, &me, Bucket(3), Epoch(7));
         assert_eq!(refused(None), None, "no map");
         assert_eq!(refused(named(6, &other)), None, "an older map");
         assert_eq!(refused(named(9, &me)), None, "it is named");

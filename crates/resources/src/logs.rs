@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use feed::tails::{Log, Unread};
+use feed::tails::{LogError, LogRequest};
 use http::StatusCode;
 use jiff::Timestamp;
 use kube::{Client, client::Body};
@@ -57,7 +57,7 @@ impl Logs {
     }
 
     /// Returns path and query of the request for a container's log. Each line of the answer begins with its time.
-    fn stream_uri(&self, log: &Log) -> String {
+    fn stream_uri(&self, log: &LogRequest) -> String {
         let mut uri = self.uri(&log.pod, &log.container.name) + "&timestamps=true";
         if let Ok(since) = Timestamp::from_second(log.since) {
             uri += "&sinceTime=";
@@ -73,17 +73,17 @@ impl Logs {
     }
 
     /// Sends a request for a log, and waits for the response's head. A timeout means that the log has no line yet.
-    async fn begin(&self, uri: String) -> Result<http::Response<Body>, Unread> {
+    async fn request_log(&self, uri: String) -> Result<http::Response<Body>, LogError> {
         let call = Call::new(Verb::Get, "pods/log", uri);
         let answer = call::begin(&self.client, &call, &self.users);
         let answer = tokio::time::timeout(FIRST_LINE_TIMEOUT, answer).await;
-        let answer = answer.map_err(|_elapsed| Unread::Quiet)?;
-        let answer = answer.map_err(|_no_answer: Cause| Unread::Lost)?;
+        let answer = answer.map_err(|_elapsed| LogError::Quiet)?;
+        let answer = answer.map_err(|_no_answer: Cause| LogError::Lost)?;
         match answer.status() {
             status if status.is_success() => Ok(answer),
-            StatusCode::FORBIDDEN => Err(Unread::Denied),
-            StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => Err(Unread::Nothing),
-            _ => Err(Unread::Lost),
+            StatusCode::FORBIDDEN => Err(LogError::Denied),
+            StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => Err(LogError::Nothing),
+            _ => Err(LogError::Lost),
         }
     }
 
@@ -91,17 +91,17 @@ impl Logs {
     ///
     /// # Errors
     /// The log has no line yet, the user may not read it, or the API server gives no usable answer.
-    pub async fn open(self, log: Log) -> Result<Lines<Body>, Unread> {
-        let answer = self.begin(self.stream_uri(&log)).await?;
+    pub async fn open(self, log: LogRequest) -> Result<Lines<Body>, LogError> {
+        let answer = self.request_log(self.stream_uri(&log)).await?;
         let lines = Lines::new(answer.into_body()).cut_at(MAX_LINE_BYTES);
         // A followed log may break off in mid-line. Its unterminated last line is dropped, and read again later.
         Ok(lines.with_rest(!log.follow))
     }
 
     /// Checks whether the impersonated user may read a container's log. Fails as [`Self::open`] does.
-    pub async fn check(self, pod: Box<str>, container: Box<str>) -> Result<(), Unread> {
+    pub async fn check(self, pod: Box<str>, container: Box<str>) -> Result<(), LogError> {
         let uri = self.uri(&pod, &container) + "&tailLines=0";
-        self.begin(uri).await.map(drop)
+        self.request_log(uri).await.map(drop)
     }
 }
 
@@ -116,7 +116,7 @@ mod tests {
         let config = kube::Config::new("http://127.0.0.1:1".parse().unwrap());
         let client = Client::try_from(config).unwrap();
         let logs = Logs::new(client, "team".to_owned(), vec!["someone".to_owned()]);
-        let mut log = Log {
+        let mut log = LogRequest {
             container: Container {
                 pod: "uid".into(),
                 name: "a".into(),

@@ -1,7 +1,7 @@
 //! Lists and watches objects of any kind, with the rights of another user, for sources that follow them.
 
 use bytes::Bytes;
-use feed::{Ask, Failure, Found, LONGEST_PAGE, Page, Version, WATCH, object};
+use feed::{Ask, Failure, Found, MAX_PAGE_BYTES, Page, Version, WATCH_TIMEOUT, object};
 use http::{HeaderMap, Response, StatusCode};
 use kube::{Client, client::Body, core::Status};
 
@@ -36,7 +36,7 @@ pub struct Objects {
 /// Answer of an API server to an [`Ask`].
 #[derive(Debug)]
 pub enum Answer {
-    /// Answer to `Ask::GetVersion`: the current `resourceVersion` of the objects that are read.
+    /// Answer to `Ask::Look`: the current `resourceVersion` of the objects that are read.
     Looked(Version),
     /// A page of a list, and its length in bytes.
     Listed(Page, usize),
@@ -114,7 +114,7 @@ impl Which {
                 add("watch", "true");
                 add("allowWatchBookmarks", "true");
                 add("resourceVersion", &from.to_string());
-                add("timeoutSeconds", &WATCH.as_secs().to_string());
+                add("timeoutSeconds", &WATCH_TIMEOUT.as_secs().to_string());
             }
         }
         if !self.labels.is_empty() {
@@ -162,12 +162,12 @@ impl Objects {
 
     /// Sends a request and waits for the answer. For a watch, it waits for the beginning of the answer.
     pub async fn ask(self, ask: Ask) -> Answer {
-        self.answer(&ask).await.unwrap_or_else(Answer::Failed)
+        self.send_request(&ask).await.unwrap_or_else(Answer::Failed)
     }
 
     /// Sends a list, watch or discovery (`Find`) request within [`TIME_LIMIT`], and parses the response. The body of an
     /// accepted watch is returned unread, as a stream of lines.
-    async fn answer(&self, ask: &Ask) -> Result<Answer, Failure> {
+    async fn send_request(&self, ask: &Ask) -> Result<Answer, Failure> {
         let call = Call::new(Verb::List, self.which.resource.clone(), self.which.uri(ask));
         // Discovery isn't impersonated: it reveals no secret, and the user may lack the right to it.
         let users: &[String] = if *ask == Ask::Find { &[] } else { &self.users };
@@ -177,16 +177,17 @@ impl Objects {
                 return Ok((response, Some(Bytes::new())));
             }
             let (head, body) = response.into_parts();
-            let body = call::read_within(body, LONGEST_PAGE).await?;
+            let body = call::read_within(body, MAX_PAGE_BYTES).await?;
             Ok((Response::from_parts(head, Body::empty()), body))
         });
         let answer = answer.await.unwrap_or(Err(Cause::TimedOut(TIME_LIMIT)));
-        let (response, body) = answer.map_err(|cause| to_lost(&cause))?;
+        let (response, body) = answer.map_err(|cause| transient_failure(&cause))?;
         let body = body.ok_or(Failure::TooLong)?;
         if !response.status().is_success() {
             return interpret_error(ask, response.status(), response.headers(), &body);
         }
-        let page = || object::page(&body).map_err(|error| Failure::Refused(error.to_string()));
+        let page =
+            || object::parse_page(&body).map_err(|error| Failure::Refused(error.to_string()));
         Ok(match ask {
             Ask::Look => Answer::Looked(page()?.version),
             Ask::Page { .. } => Answer::Listed(page()?, body.len()),
@@ -197,7 +198,7 @@ impl Objects {
     }
 }
 
-fn to_lost(cause: &Cause) -> Failure {
+fn transient_failure(cause: &Cause) -> Failure {
     Failure::Lost {
         message: cause.to_string(),
         wait: cause.retry_after(),
@@ -231,7 +232,7 @@ fn interpret_error(
         },
         403..=405 if *ask != Ask::Find => Failure::Denied { missing: verb },
         400 | 406 | 422 => Failure::Refused(cause.to_string()),
-        _ => to_lost(&cause),
+        _ => transient_failure(&cause),
     })
 }
 
@@ -307,7 +308,7 @@ mod tests {
     #[tokio::test]
     async fn an_answer_that_is_too_long_is_given_up() {
         let service = tower::service_fn(|_: http::Request<Body>| async {
-            let body = Body::from(vec![b' '; LONGEST_PAGE + 1]);
+            let body = Body::from(vec![b' '; MAX_PAGE_BYTES + 1]);
             Ok::<_, std::convert::Infallible>(Response::new(body))
         });
         let client = Client::new(service, "default");

@@ -62,11 +62,11 @@ impl Remediator {
     /// Resolves a remediation's target to its API path by discovery. Returns `None` if the API server has no such kind.
     pub async fn find(&self, target: &remediation::Target) -> Result<Option<Found>, Failure> {
         let version = &target.api_version;
-        let (group, root) = match version.split_once('/') {
+        let (group, api_root) = match version.split_once('/') {
             Some((group, _)) => (group, format!("/apis/{version}")),
             None => ("", format!("/api/{version}")),
         };
-        let call = json_call(Verb::Get, version, root.clone(), &Value::Null);
+        let call = json_call(Verb::Get, version, api_root.clone(), &Value::Null);
         let list: ApiResourceList = match call::send_for(&self.client, call).await {
             Ok(list) => list,
             Err(failure) if failure.cause.code() == Some(404) => return Ok(None),
@@ -92,7 +92,7 @@ impl Remediator {
             title: format!("{kind} {title_prefix}{name}"),
             group: group.to_owned(),
             resource: resource.clone(),
-            uri: format!("{root}{namespace_path}/{resource}/{name}"),
+            uri: format!("{api_root}{namespace_path}/{resource}/{name}"),
             namespace,
         }))
     }
@@ -159,11 +159,11 @@ impl Remediator {
         &self,
         found: &Found,
         patch: &Value,
-        is_trial: bool,
+        is_dry_run: bool,
     ) -> Result<Value, Failure> {
-        let trial = if is_trial { "&dryRun=All" } else { "" };
+        let dry_run = if is_dry_run { "&dryRun=All" } else { "" };
         let uri = format!(
-            "{}?fieldManager={FIELD_MANAGER}&fieldValidation=Strict{trial}",
+            "{}?fieldManager={FIELD_MANAGER}&fieldValidation=Strict{dry_run}",
             found.uri
         );
         let call = json_call(Verb::Patch, &found.title, uri, patch);
@@ -175,11 +175,11 @@ impl Remediator {
     ///
     /// # Errors
     /// The API server refuses the deletion, with 404 if the object is gone, and 409 if another one has its name.
-    pub async fn delete(&self, found: &Found, uid: &str, is_trial: bool) -> Result<(), Failure> {
+    pub async fn delete(&self, found: &Found, uid: &str, is_dry_run: bool) -> Result<(), Failure> {
         // `dryRun` goes into the body: the API server ignores it in the URL when a delete has a body.
-        let trial: &[&str] = if is_trial { &["All"] } else { &[] };
+        let dry_run: &[&str] = if is_dry_run { &["All"] } else { &[] };
         let options = json!({
-            "apiVersion": "v1", "kind": "DeleteOptions", "dryRun": trial,
+            "apiVersion": "v1", "kind": "DeleteOptions", "dryRun": dry_run,
             "preconditions": { "uid": uid }, "propagationPolicy": "Background",
         });
         let call = json_call(Verb::Delete, &found.title, found.uri.clone(), &options);
@@ -190,9 +190,9 @@ impl Remediator {
     /// namespace, its account in the core's namespace is tried first.
     async fn send(&self, found: &Found, call: Call) -> Result<Value, Failure> {
         let (verb, object) = (call.verb, call.object.clone());
-        let is_home = found.namespace.as_ref() == Some(&self.namespace);
-        let core = self.core.as_ref().filter(|_| !is_home);
-        let users = accounts::users(core, ACCOUNT, &self.namespace);
+        let is_own_namespace = found.namespace.as_ref() == Some(&self.namespace);
+        let core_account = self.core.as_ref().filter(|_| !is_own_namespace);
+        let users = accounts::users(core_account, ACCOUNT, &self.namespace);
         let body = call::send_as(&self.client, call, &users).await?;
         serde_json::from_slice(&body).map_err(|error| Failure {
             verb,

@@ -8,13 +8,13 @@ use parking_lot::Mutex;
 
 /// Maximum number of tokens or certificate chains in each generation of the cache. A sender uses one or a few at a
 /// time, and both generations together take some 300 KiB.
-const HALF_CAPACITY: usize = 1_024;
+const GENERATION_CAPACITY: usize = 1_024;
 
 /// A cache of verified tokens and certificate chains, in two generations. When the young one is full, it replaces
 /// the old one, whose entries are dropped unless they were used again.
-pub(crate) struct VerifiedCache<T>(Mutex<[Half<T>; 2]>);
+pub(crate) struct VerifiedCache<T>(Mutex<[Generation<T>; 2]>);
 
-type Half<T> = HashMap<CacheKey, Arc<T>>;
+type Generation<T> = HashMap<CacheKey, Arc<T>>;
 
 /// SHA-256 of a token or a certificate chain. The cache doesn't keep the originals.
 pub(crate) type CacheKey = [u8; 32];
@@ -47,19 +47,24 @@ impl<T> VerifiedCache<T> {
             return Some(Arc::clone(entry));
         }
         let entry = old.remove(key)?;
-        add(young, old, *key, Arc::clone(&entry));
+        insert_young(young, old, *key, Arc::clone(&entry));
         Some(entry)
     }
 
     pub(crate) fn put(&self, key: CacheKey, entry: &Arc<T>) {
         let [young, old] = &mut *self.0.lock();
-        add(young, old, key, Arc::clone(entry));
+        insert_young(young, old, key, Arc::clone(entry));
     }
 }
 
 /// Inserts an entry into the young generation. If that is full, it first replaces the old one, which is dropped.
-fn add<T>(young: &mut Half<T>, old: &mut Half<T>, key: CacheKey, entry: Arc<T>) {
-    if young.len() >= HALF_CAPACITY {
+fn insert_young<T>(
+    young: &mut Generation<T>,
+    old: &mut Generation<T>,
+    key: CacheKey,
+    entry: Arc<T>,
+) {
+    if young.len() >= GENERATION_CAPACITY {
         *old = std::mem::take(young);
     }
     young.insert(key, entry);
@@ -78,12 +83,12 @@ mod tests {
             key[..8].copy_from_slice(&n.to_le_bytes());
             key
         };
-        for n in 0..10 * HALF_CAPACITY {
+        for n in 0..10 * GENERATION_CAPACITY {
             entry.put(key(n), &valid);
             assert!(entry.get(&key(0)).is_some(), "{n}");
         }
         assert!(entry.get(&key(1)).is_none());
         let halves = entry.0.lock();
-        assert!(halves.iter().all(|half| half.len() <= HALF_CAPACITY));
+        assert!(halves.iter().all(|half| half.len() <= GENERATION_CAPACITY));
     }
 }

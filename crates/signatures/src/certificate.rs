@@ -51,7 +51,7 @@ with_names! {
 }
 
 /// Verifies client certificates by trusted certificate authorities and expected names.
-pub struct Judge {
+pub struct CertificateVerifier {
     authorities: Vec<TrustAnchor<'static>>,
     names: Names,
     cache: VerifiedCache<Validity>,
@@ -63,7 +63,7 @@ struct Validity {
     to: i64,
 }
 
-impl fmt::Debug for Judge {
+impl fmt::Debug for CertificateVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -105,7 +105,7 @@ pub fn begins_with_authority(pem: &[u8]) -> bool {
         .is_ok_and(|(_, first)| first.is_ca() || first.issuer() == first.subject())
 }
 
-impl Judge {
+impl CertificateVerifier {
     #[must_use]
     pub fn new(authorities: Vec<TrustAnchor<'static>>, names: Names) -> Self {
         Self {
@@ -126,7 +126,7 @@ impl Judge {
     ///
     /// # Errors
     /// The certificates are refused. The error is the reason.
-    pub fn judge(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<(), CertificateError> {
+    pub fn verify(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<(), CertificateError> {
         let key = cache::cache_key(chain.iter().map(AsRef::as_ref));
         let validity = if let Some(cached) = self.cache.get(&key) {
             cached
@@ -204,7 +204,7 @@ impl Names {
             } else if let GeneralName::RFC822Name(name) = name {
                 self.emails
                     .iter()
-                    .any(|expected| is_same_mail(expected, name))
+                    .any(|expected| is_same_email(expected, name))
             } else {
                 false
             }
@@ -228,7 +228,7 @@ const fn to_rejection(error: &webpki::Error) -> CertificateError {
 }
 
 /// Returns whether two email addresses are equal. Only the host is compared without case (RFC 5280, 7.5).
-fn is_same_mail(one: &str, other: &str) -> bool {
+fn is_same_email(one: &str, other: &str) -> bool {
     match (one.rsplit_once('@'), other.rsplit_once('@')) {
         (Some((one, host)), Some((other, other_host))) => {
             one == other && host.eq_ignore_ascii_case(other_host)
@@ -290,10 +290,10 @@ mod tests {
         let (pem, ours) = authority("ours");
         let (other_pem, theirs) = authority("theirs");
         let judged = |pem: &str, names: Names, certificate: &CertificateDer<'_>, at| {
-            let judge = Judge::new(authorities(pem.as_bytes()).unwrap(), names);
-            let first = judge.judge(std::slice::from_ref(certificate), at);
+            let judge = CertificateVerifier::new(authorities(pem.as_bytes()).unwrap(), names);
+            let first = judge.verify(std::slice::from_ref(certificate), at);
             assert_eq!(
-                judge.judge(std::slice::from_ref(certificate), at),
+                judge.verify(std::slice::from_ref(certificate), at),
                 first,
                 "when known"
             );
@@ -352,13 +352,14 @@ mod tests {
                 Err(CertificateError::Stale)
             );
         }
-        let judge = Judge::new(authorities(pem.as_bytes()).unwrap(), Names::default());
-        assert_eq!(judge.judge(std::slice::from_ref(&good), NOW), Ok(()));
+        let judge =
+            CertificateVerifier::new(authorities(pem.as_bytes()).unwrap(), Names::default());
+        assert_eq!(judge.verify(std::slice::from_ref(&good), NOW), Ok(()));
         assert_eq!(
-            judge.judge(std::slice::from_ref(&good), NOW + 20 * 86_400),
+            judge.verify(std::slice::from_ref(&good), NOW + 20 * 86_400),
             Err(CertificateError::Stale)
         );
-        assert_eq!(judge.judge(&[], NOW), Err(CertificateError::Missing));
+        assert_eq!(judge.verify(&[], NOW), Err(CertificateError::Missing));
     }
 
     #[test]

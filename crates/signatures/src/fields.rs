@@ -13,7 +13,7 @@ use base64::{
 const MAX_ENTRIES: usize = 64;
 
 /// Base64 that accepts missing padding, since other implementations may omit it (RFC 9651, 4.2.7).
-const LENIENT: GeneralPurpose = GeneralPurpose::new(
+const LENIENT_BASE64: GeneralPurpose = GeneralPurpose::new(
     &base64::alphabet::STANDARD,
     GeneralPurposeConfig::new()
         .with_decode_padding_mode(base64::engine::DecodePaddingMode::Indifferent)
@@ -22,7 +22,7 @@ const LENIENT: GeneralPurpose = GeneralPurpose::new(
 
 /// A single value in a structured header (RFC 9651), without its parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Bare {
+pub(crate) enum BareItem {
     Integer(i64),
     /// A decimal number as text, without trailing zeros.
     Decimal(String),
@@ -32,11 +32,11 @@ pub(crate) enum Bare {
     Boolean(bool),
 }
 
-pub(crate) type Parameters = Vec<(String, Bare)>;
+pub(crate) type Parameters = Vec<(String, BareItem)>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Item {
-    pub(crate) value: Bare,
+    pub(crate) value: BareItem,
     pub(crate) parameters: Parameters,
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct Item {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Member {
     Item(Item),
-    Inner(Vec<Item>, Parameters),
+    InnerList(Vec<Item>, Parameters),
 }
 
 /// Parses a header whose value is a dictionary, such as `a=1, b=2` (RFC 9651). If a key occurs twice, the last
@@ -53,12 +53,12 @@ pub(crate) fn parse_dictionary(text: &str) -> Option<Vec<(String, Member)>> {
     let mut reader = Reader(text.trim_matches([' ', '\t']).as_bytes());
     let mut members: Vec<(String, Member)> = Vec::new();
     while !reader.0.is_empty() {
-        let key = reader.key()?;
+        let key = reader.parse_key()?;
         let member = if reader.eat(b'=') {
-            reader.member()?
+            reader.parse_member()?
         } else {
-            let parameters = reader.parameters()?;
-            let value = Bare::Boolean(true);
+            let parameters = reader.parse_parameters()?;
+            let value = BareItem::Boolean(true);
             Member::Item(Item { value, parameters })
         };
         members.retain(|(name, _)| *name != key);
@@ -79,7 +79,7 @@ pub(crate) fn parse_list(text: &str) -> Option<Vec<Member>> {
         if members.len() == MAX_ENTRIES {
             return None;
         }
-        members.push(reader.member()?);
+        members.push(reader.parse_member()?);
         reader.skip_comma()?;
     }
     Some(members)
@@ -124,7 +124,7 @@ impl Reader<'_> {
         (!self.0.is_empty()).then_some(())
     }
 
-    fn key(&mut self) -> Option<String> {
+    fn parse_key(&mut self) -> Option<String> {
         let may_start = |byte: u8| byte.is_ascii_lowercase() || byte == b'*';
         if !self.0.first().copied().is_some_and(may_start) {
             return None;
@@ -137,41 +137,41 @@ impl Reader<'_> {
     }
 
     /// Parses one entry of a structured header (RFC 9651): an item, or a list of items in parentheses.
-    fn member(&mut self) -> Option<Member> {
+    fn parse_member(&mut self) -> Option<Member> {
         if !self.eat(b'(') {
-            return self.item().map(Member::Item);
+            return self.parse_item().map(Member::Item);
         }
         let mut items = Vec::new();
         loop {
             self.skip_spaces();
             if self.eat(b')') {
-                return Some(Member::Inner(items, self.parameters()?));
+                return Some(Member::InnerList(items, self.parse_parameters()?));
             }
             if items.len() == MAX_ENTRIES {
                 return None;
             }
-            items.push(self.item()?);
+            items.push(self.parse_item()?);
             if !matches!(self.0.first(), Some(b' ' | b')')) {
                 return None;
             }
         }
     }
 
-    fn item(&mut self) -> Option<Item> {
-        let value = self.bare_item()?;
-        let parameters = self.parameters()?;
+    fn parse_item(&mut self) -> Option<Item> {
+        let value = self.parse_bare_item()?;
+        let parameters = self.parse_parameters()?;
         Some(Item { value, parameters })
     }
 
-    fn parameters(&mut self) -> Option<Parameters> {
+    fn parse_parameters(&mut self) -> Option<Parameters> {
         let mut parameters: Parameters = Vec::new();
         while self.eat(b';') {
             self.skip_spaces();
-            let key = self.key()?;
+            let key = self.parse_key()?;
             let value = if self.eat(b'=') {
-                self.bare_item()?
+                self.parse_bare_item()?
             } else {
-                Bare::Boolean(true)
+                BareItem::Boolean(true)
             };
             parameters.retain(|(name, _)| *name != key);
             if parameters.len() == MAX_ENTRIES {
@@ -183,27 +183,27 @@ impl Reader<'_> {
     }
 
     /// Parses one value of a structured header (RFC 9651): `"string"`, `:base64:`, `?1`, a number or a token.
-    fn bare_item(&mut self) -> Option<Bare> {
+    fn parse_bare_item(&mut self) -> Option<BareItem> {
         match self.0.first()? {
-            b'"' => self.text(),
+            b'"' => self.parse_string(),
             b':' => {
                 self.eat(b':');
                 let text = self.take_while(|byte| byte != b':');
                 let is_closed = self.eat(b':');
-                let bytes = LENIENT.decode(text).ok();
-                bytes.filter(|_| is_closed).map(Bare::Bytes)
+                let bytes = LENIENT_BASE64.decode(text).ok();
+                bytes.filter(|_| is_closed).map(BareItem::Bytes)
             }
             b'?' => {
                 self.eat(b'?');
                 if self.eat(b'1') {
-                    Some(Bare::Boolean(true))
+                    Some(BareItem::Boolean(true))
                 } else {
-                    self.eat(b'0').then_some(Bare::Boolean(false))
+                    self.eat(b'0').then_some(BareItem::Boolean(false))
                 }
             }
-            b'-' | b'0'..=b'9' => self.number(),
+            b'-' | b'0'..=b'9' => self.parse_number(),
             byte if byte.is_ascii_alphabetic() || *byte == b'*' => {
-                Some(Bare::Token(self.take_while(|byte| {
+                Some(BareItem::Token(self.take_while(|byte| {
                     byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~:/".contains(&byte)
                 })))
             }
@@ -211,7 +211,7 @@ impl Reader<'_> {
         }
     }
 
-    fn text(&mut self) -> Option<Bare> {
+    fn parse_string(&mut self) -> Option<BareItem> {
         self.eat(b'"');
         let mut text = String::new();
         loop {
@@ -219,7 +219,7 @@ impl Reader<'_> {
                 &self.take_while(|byte| (b' '..=b'~').contains(&byte) && !b"\\\"".contains(&byte)),
             );
             if self.eat(b'"') {
-                return Some(Bare::Text(text));
+                return Some(BareItem::Text(text));
             }
             if !self.eat(b'\\') {
                 return None;
@@ -235,13 +235,13 @@ impl Reader<'_> {
     }
 
     /// Parses an integer of up to 15 digits, or a decimal of up to 12 digits and 3 more after the point (RFC 9651).
-    fn number(&mut self) -> Option<Bare> {
+    fn parse_number(&mut self) -> Option<BareItem> {
         let sign = if self.eat(b'-') { "-" } else { "" };
         let integer = self.take_while(|byte| byte.is_ascii_digit());
         if !self.eat(b'.') {
             let has_valid_length = (1..=15).contains(&integer.len());
             let number = format!("{sign}{integer}").parse().ok();
-            return number.filter(|_| has_valid_length).map(Bare::Integer);
+            return number.filter(|_| has_valid_length).map(BareItem::Integer);
         }
         let fraction = self.take_while(|byte| byte.is_ascii_digit());
         if !(1..=12).contains(&integer.len()) || !(1..=3).contains(&fraction.len()) {
@@ -252,11 +252,11 @@ impl Reader<'_> {
             "" => "0",
             digits => digits,
         };
-        Some(Bare::Decimal(format!("{sign}{integer}.{fraction}")))
+        Some(BareItem::Decimal(format!("{sign}{integer}.{fraction}")))
     }
 }
 
-impl fmt::Display for Bare {
+impl fmt::Display for BareItem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Integer(number) => write!(f, "{number}"),
@@ -274,7 +274,7 @@ impl fmt::Display for Bare {
 fn write_parameters(f: &mut fmt::Formatter<'_>, parameters: &Parameters) -> fmt::Result {
     for (key, value) in parameters {
         write!(f, ";{key}")?;
-        if *value != Bare::Boolean(true) {
+        if *value != BareItem::Boolean(true) {
             write!(f, "={value}")?;
         }
     }
@@ -292,7 +292,7 @@ impl fmt::Display for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Item(item) => write!(f, "{item}"),
-            Self::Inner(items, parameters) => {
+            Self::InnerList(items, parameters) => {
                 f.write_str("(")?;
                 for (position, item) in items.iter().enumerate() {
                     let space = if position == 0 { "" } else { " " };
@@ -309,11 +309,11 @@ impl fmt::Display for Member {
 pub(crate) fn dictionary_text(members: &[(String, Member)]) -> String {
     let member = |(key, member): &(String, Member)| match member {
         // The value true (`?1`) is left out: only the key and the parameters are written.
-        Member::Item(item) if item.value == Bare::Boolean(true) => {
+        Member::Item(item) if item.value == BareItem::Boolean(true) => {
             let text = item.to_string();
             format!("{key}{}", text.strip_prefix("?1").unwrap_or_default())
         }
-        Member::Item(_) | Member::Inner(..) => format!("{key}={member}"),
+        Member::Item(_) | Member::InnerList(..) => format!("{key}={member}"),
     };
     members.iter().map(member).collect::<Vec<_>>().join(", ")
 }

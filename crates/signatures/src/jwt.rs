@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use crate::{
     algorithm::Algorithm,
     cache::{self, VerifiedCache},
-    keys::{Key, Pinned},
+    keys::{Key, PinnedKey},
 };
 use base::with_names;
 
@@ -88,9 +88,9 @@ with_names! {
 /// Verifies JSON Web Tokens with the issuer's keys, and checks that they meet the endpoint's requirements, such as
 /// the issuer and the audience.
 #[derive(Debug)]
-pub struct Judge {
+pub struct TokenVerifier {
     rules: Rules,
-    keys: Vec<Pinned>,
+    keys: Vec<PinnedKey>,
     cache: VerifiedCache<Token>,
 }
 
@@ -102,7 +102,7 @@ struct Header {
     crit: Option<IgnoredAny>,
 }
 
-impl Judge {
+impl TokenVerifier {
     /// Creates a verifier of tokens that uses each key with one algorithm only. Keys that fit no allowed algorithm
     /// are left out.
     #[must_use]
@@ -125,16 +125,16 @@ impl Judge {
     ///
     /// # Errors
     /// The token is refused. The error is the reason.
-    pub fn judge(&self, token: &str, now: i64) -> Result<Arc<Token>, TokenError> {
+    pub fn verify(&self, token: &str, now: i64) -> Result<Arc<Token>, TokenError> {
         if token.len() > MAX_TOKEN_BYTES {
             return Err(TokenError::Malformed);
         }
-        let key = cache::cache_key([token.as_bytes()]);
-        let token = if let Some(cached) = self.cache.get(&key) {
+        let digest = cache::cache_key([token.as_bytes()]);
+        let token = if let Some(cached) = self.cache.get(&digest) {
             cached
         } else {
-            let verified = Arc::new(self.check_static(token)?);
-            self.cache.put(key, &verified);
+            let verified = Arc::new(self.verify_except_times(token)?);
+            self.cache.put(digest, &verified);
             verified
         };
         let skew = i64::from(self.rules.skew);
@@ -143,7 +143,7 @@ impl Judge {
         }
         if token
             .not_before
-            .is_some_and(|at| now < at.saturating_sub(skew))
+            .is_some_and(|not_before| now < not_before.saturating_sub(skew))
         {
             return Err(TokenError::NotYetValid);
         }
@@ -151,7 +151,7 @@ impl Judge {
     }
 
     /// Makes all checks of a token that don't depend on the time.
-    fn check_static(&self, token: &str) -> Result<Token, TokenError> {
+    fn verify_except_times(&self, token: &str) -> Result<Token, TokenError> {
         let mut parts = token.split('.');
         let (Some(header), Some(claims), Some(signature), None) =
             (parts.next(), parts.next(), parts.next(), parts.next())
@@ -210,8 +210,8 @@ impl Judge {
     }
 
     fn check_claims(&self, claims: &Map<String, Value>) -> Result<Token, TokenError> {
-        let text = |name: &str| claims.get(name).and_then(Value::as_str);
-        if text("iss") != Some(&self.rules.issuer) {
+        let string_claim = |name: &str| claims.get(name).and_then(Value::as_str);
+        if string_claim("iss") != Some(&self.rules.issuer) {
             return Err(TokenError::WrongIssuer);
         }
         let audiences = claims.get("aud").unwrap_or(&Value::Null);
@@ -231,9 +231,9 @@ impl Judge {
         }
         let tenant = match &self.rules.tenant {
             None => None,
-            Some(name) => Some(text(name).ok_or(TokenError::BadClaim)?.into()),
+            Some(name) => Some(string_claim(name).ok_or(TokenError::BadClaim)?.into()),
         };
-        let id = text("jti").filter(|id| is_id(id)).map(Arc::from);
+        let id = string_claim("jti").filter(|id| is_id(id)).map(Arc::from);
         // `rules.id` is true if tokens must have an id.
         if self.rules.id && id.is_none() {
             return Err(TokenError::BadClaim);

@@ -25,7 +25,7 @@ use crate::algorithm::{Algorithm, Kind};
 pub const MOST_KEYS: usize = 100;
 
 /// Minimum size of an RSA key in bits (RFC 7518, 3.3).
-const RSA_BITS: usize = 2048;
+const MIN_RSA_BITS: usize = 2048;
 
 /// Minimum length of a shared secret in bytes: that of the hash (RFC 7518, 3.2).
 pub const SHARED_BYTES: usize = 32;
@@ -49,10 +49,10 @@ enum Material {
 }
 
 /// A key to verify signatures with, bound to the only algorithm for which it is used.
-pub struct Pinned {
+pub struct PinnedKey {
     id: Option<Box<str>>,
     algorithm: Algorithm,
-    parsed: Parsed,
+    parsed: ParsedKey,
     /// The key in `parsed` once more, in the form that the crate `jsonwebtoken` needs.
     decoding_key: DecodingKey,
 }
@@ -61,7 +61,7 @@ pub struct Pinned {
     clippy::large_enum_variant,
     reason = "there are a few keys, and each is made once"
 )]
-enum Parsed {
+enum ParsedKey {
     Public(ParsedPublicKey),
     Shared(hmac::Key),
 }
@@ -126,7 +126,7 @@ impl fmt::Debug for Key {
     }
 }
 
-impl fmt::Debug for Pinned {
+impl fmt::Debug for PinnedKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Pinned({:?}, {:?})", self.id, self.algorithm)
     }
@@ -169,7 +169,11 @@ pub fn read(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>,
 }
 
 /// Reads the usable keys of a JWKS or of a single JWK. `default_id` is the id of keys without a `kid`.
-fn read_json(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>, Unreadable> {
+fn read_json(
+    text: &[u8],
+    default_id: Option<&str>,
+    source: Source,
+) -> Result<Vec<Key>, Unreadable> {
     let Ok(probe) = serde_json::from_slice::<JwksProbe>(text) else {
         return unreadable("it begins like a JWKS and is no JSON");
     };
@@ -187,7 +191,7 @@ fn read_json(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>
     let mut keys = Vec::new();
     let mut last_error = "it has no keys".to_owned();
     for jwk in jwks {
-        match Key::from_jwk(&jwk, name, source) {
+        match Key::from_jwk(&jwk, default_id, source) {
             Ok(key) => keys.push(key),
             // An unusable key is skipped, because a JWKS may also have encryption keys or unknown types.
             Err(error) => last_error = error.0,
@@ -199,13 +203,13 @@ fn read_json(text: &[u8], name: Option<&str>, source: Source) -> Result<Vec<Key>
     Ok(keys)
 }
 
-fn read_pem(text: &[u8], name: Option<&str>) -> Result<Vec<Key>, Unreadable> {
+fn read_pem(text: &[u8], default_id: Option<&str>) -> Result<Vec<Key>, Unreadable> {
     let mut keys = Vec::new();
     for block in Pem::iter_from_buffer(text).take(MOST_KEYS) {
         let Ok(block) = block else {
             return unreadable("a PEM block is broken");
         };
-        let id = name.map(Box::from);
+        let id = default_id.map(Box::from);
         match block.label.as_str() {
             "PUBLIC KEY" => keys.push(Key::from_spki(&block.contents, id)?),
             "CERTIFICATE" => {
@@ -232,7 +236,7 @@ fn read_pem(text: &[u8], name: Option<&str>) -> Result<Vec<Key>, Unreadable> {
 }
 
 /// Decodes the base64url value of a JWK's field. `name` is the field's name, for the error.
-fn decode_member(text: Option<&String>, name: &str) -> Result<Vec<u8>, Unreadable> {
+fn decode_jwk_field(text: Option<&String>, name: &str) -> Result<Vec<u8>, Unreadable> {
     let decoded = text.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok());
     decoded.ok_or_else(|| Unreadable(format!("a key's `{name}` is missing or no base64url")))
 }
@@ -258,7 +262,7 @@ impl Key {
     }
 
     /// Converts a JWK (RFC 7517) to a key that verifies signatures. `default_id` is used if it has no `kid`.
-    fn from_jwk(jwk: &Jwk, name: Option<&str>, source: Source) -> Result<Self, Unreadable> {
+    fn from_jwk(jwk: &Jwk, default_id: Option<&str>, source: Source) -> Result<Self, Unreadable> {
         let is_for_signatures = jwk.usage.as_deref().is_none_or(|usage| usage == "sig");
         let verifies = |ops: &Vec<String>| ops.iter().any(|op| op == "verify");
         if !is_for_signatures || jwk.key_ops.as_ref().is_some_and(|ops| !verifies(ops)) {
@@ -280,16 +284,16 @@ impl Key {
             ("EC", Some("P-256")) => (Kind::P256, ec_point(jwk, 32)?),
             ("EC", Some("P-384")) => (Kind::P384, ec_point(jwk, 48)?),
             ("OKP", Some("Ed25519")) => {
-                let x = decode_member(jwk.x.as_ref(), "x")?;
+                let x = decode_jwk_field(jwk.x.as_ref(), "x")?;
                 if x.len() != 32 {
                     return unreadable("a key of Ed25519 has 32 bytes");
                 }
                 (Kind::Ed25519, x)
             }
             ("oct", _) if source == Source::Secret => {
-                let secret =
-                    decode_member(jwk.k.as_ref().map(|text| &*text.0), "k").map(Zeroizing::new)?;
-                let id = jwk.kid.as_deref().or(name).map(Box::from);
+                let secret = decode_jwk_field(jwk.k.as_ref().map(|text| &*text.0), "k")
+                    .map(Zeroizing::new)?;
+                let id = jwk.kid.as_deref().or(default_id).map(Box::from);
                 let mut key = Self::shared(&secret, id)?;
                 key.declared_algorithm =
                     declared.filter(|algorithm| algorithm.kind() == Kind::Shared);
@@ -304,7 +308,7 @@ impl Key {
             return unreadable("a key's `alg` doesn't fit its `kty`");
         }
         Ok(Self {
-            id: jwk.kid.as_deref().or(name).map(Box::from),
+            id: jwk.kid.as_deref().or(default_id).map(Box::from),
             declared_algorithm: declared,
             kind,
             material: Material::Public(material),
@@ -319,13 +323,13 @@ impl Key {
         let Ok((_, info)) = SubjectPublicKeyInfo::from_der(der) else {
             return unreadable("a public key can't be read");
         };
-        let ed25519 = info.algorithm.algorithm.to_id_string() == "1.3.101.112";
+        let is_ed25519 = info.algorithm.algorithm.to_id_string() == "1.3.101.112";
         let kind = match info.parsed() {
-            Ok(PublicKey::RSA(key)) if key.key_size() >= RSA_BITS => Kind::Rsa,
+            Ok(PublicKey::RSA(key)) if key.key_size() >= MIN_RSA_BITS => Kind::Rsa,
             Ok(PublicKey::RSA(_)) => return unreadable("an RSA key has less than 2048 bits"),
             Ok(PublicKey::EC(point)) if point.key_size() == 256 => Kind::P256,
             Ok(PublicKey::EC(point)) if point.key_size() == 384 => Kind::P384,
-            _ if ed25519 => Kind::Ed25519,
+            _ if is_ed25519 => Kind::Ed25519,
             _ => return unreadable("a public key is of a kind that is unknown here"),
         };
         Ok(Self {
@@ -344,7 +348,7 @@ impl Key {
     /// Binds the key to the one algorithm that it is used with: the one that was given together with the key (`alg`
     /// in a JWKS), or else the first of `allowed` that fits the key. Returns `None` if none fits.
     #[must_use]
-    pub fn pin(&self, allowed: &[Algorithm]) -> Option<Pinned> {
+    pub fn pin(&self, allowed: &[Algorithm]) -> Option<PinnedKey> {
         let mut allowed = allowed.iter().copied();
         let algorithm = match self.declared_algorithm {
             Some(declared) => allowed.find(|allowed_one| *allowed_one == declared)?,
@@ -352,14 +356,14 @@ impl Key {
         };
         let parsed = match (&self.material, algorithm.to_aws_lc()) {
             (Material::Shared(secret), None) => {
-                Parsed::Shared(hmac::Key::new(hmac::HMAC_SHA256, secret))
+                ParsedKey::Shared(hmac::Key::new(hmac::HMAC_SHA256, secret))
             }
             (Material::Public(der), Some(verifier)) => {
-                Parsed::Public(ParsedPublicKey::new(verifier, der).ok()?)
+                ParsedKey::Public(ParsedPublicKey::new(verifier, der).ok()?)
             }
             _ => return None,
         };
-        Some(Pinned {
+        Some(PinnedKey {
             id: self.id.clone(),
             algorithm,
             parsed,
@@ -388,17 +392,17 @@ impl Key {
 /// Converts a JWK's RSA modulus `n` and exponent `e` to a public key in DER. A key that is too short is refused.
 fn rsa_public_key(jwk: &Jwk) -> Result<Vec<u8>, Unreadable> {
     let (n, e) = (
-        decode_member(jwk.n.as_ref(), "n")?,
-        decode_member(jwk.e.as_ref(), "e")?,
+        decode_jwk_field(jwk.n.as_ref(), "n")?,
+        decode_jwk_field(jwk.e.as_ref(), "e")?,
     );
     let first = n.iter().position(|byte| *byte != 0).unwrap_or(n.len());
     let n = n.get(first..).unwrap_or_default();
     let bits = n.first().map_or(0, |first| {
         n.len() * 8 - usize::try_from(first.leading_zeros()).unwrap_or_default()
     });
-    if bits < RSA_BITS {
+    if bits < MIN_RSA_BITS {
         return unreadable(format!(
-            "an RSA key has {bits} bits, {RSA_BITS} are the least"
+            "an RSA key has {bits} bits, {MIN_RSA_BITS} are the least"
         ));
     }
     let der: Result<PublicKeyX509Der<'static>, _> =
@@ -410,18 +414,18 @@ fn rsa_public_key(jwk: &Jwk) -> Result<Vec<u8>, Unreadable> {
 }
 
 /// Returns the public key in a JWK as an uncompressed point on an elliptic curve.
-fn ec_point(jwk: &Jwk, size: usize) -> Result<Vec<u8>, Unreadable> {
+fn ec_point(jwk: &Jwk, coordinate_len: usize) -> Result<Vec<u8>, Unreadable> {
     let (x, y) = (
-        decode_member(jwk.x.as_ref(), "x")?,
-        decode_member(jwk.y.as_ref(), "y")?,
+        decode_jwk_field(jwk.x.as_ref(), "x")?,
+        decode_jwk_field(jwk.y.as_ref(), "y")?,
     );
-    if x.len() != size || y.len() != size {
+    if x.len() != coordinate_len || y.len() != coordinate_len {
         return unreadable("a key's `x` or `y` has another length than its curve");
     }
     Ok([&[4][..], &x, &y].concat())
 }
 
-impl Pinned {
+impl PinnedKey {
     #[must_use]
     pub fn id(&self) -> Option<&str> {
         self.id.as_deref()
@@ -453,8 +457,8 @@ impl Pinned {
     #[must_use]
     pub fn verify(&self, message: &[u8], signature: &[u8]) -> bool {
         match &self.parsed {
-            Parsed::Public(key) => key.verify_sig(message, signature).is_ok(),
-            Parsed::Shared(key) => hmac::verify(key, message, signature).is_ok(),
+            ParsedKey::Public(key) => key.verify_sig(message, signature).is_ok(),
+            ParsedKey::Shared(key) => hmac::verify(key, message, signature).is_ok(),
         }
     }
 }

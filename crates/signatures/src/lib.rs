@@ -20,5 +20,5 @@ pub mod signer;
 pub mod sns;
 
 pub use algorithm::Algorithm;
-pub use keys::{Key, Pinned, Unreadable};
+pub use keys::{Key, PinnedKey, Unreadable};
 pub use signer::Signer;

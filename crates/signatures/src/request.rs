@@ -11,13 +11,13 @@ use http::{HeaderMap, HeaderName};
 
 pub use self::digest::content_digest;
 use self::{
-    base::{Covered, component},
+    base::{CoveredComponents, component_value},
     digest::matches_body,
 };
 use crate::{
     algorithm::Algorithm,
-    fields::{Bare, Item, Member, Parameters, parse_dictionary},
-    keys::{Key, Pinned},
+    fields::{BareItem, Item, Member, Parameters, parse_dictionary},
+    keys::{Key, PinnedKey},
 };
 use ::base::with_names;
 
@@ -92,12 +92,12 @@ with_names! {
 /// Verifies the signatures of requests (RFC 9421) with the senders' keys, and checks that they meet the endpoint's
 /// requirements, such as the parts of the request that must be signed.
 #[derive(Debug)]
-pub struct Judge {
+pub struct RequestVerifier {
     rules: Rules,
-    keys: Vec<Pinned>,
+    keys: Vec<PinnedKey>,
 }
 
-impl Judge {
+impl RequestVerifier {
     #[must_use]
     pub fn new(rules: Rules, keys: &[Key]) -> Self {
         let keys = keys.iter().filter_map(|key| key.pin(&rules.algorithms));
@@ -117,7 +117,7 @@ impl Judge {
     ///
     /// # Errors
     /// No signature of the request is accepted. The error is the reason for refusing the first one.
-    pub fn judge(&self, request: &Request<'_>, now: i64) -> Result<Signed, SignatureError> {
+    pub fn verify(&self, request: &Request<'_>, now: i64) -> Result<Signed, SignatureError> {
         let dictionary = |name: &HeaderName| {
             let mut values = request.headers.get_all(name).iter();
             let value = values.next().ok_or(SignatureError::Missing)?;
@@ -132,7 +132,7 @@ impl Judge {
         for (label, signature) in signatures.iter().take(MAX_SIGNATURES) {
             let input = inputs.iter().find(|(name, _)| name == label);
             let verdict = match (input, signature) {
-                (Some((_, Member::Inner(items, parameters))), Member::Item(signature)) => {
+                (Some((_, Member::InnerList(items, parameters))), Member::Item(signature)) => {
                     self.verify_one(request, (items, parameters), &signature.value, now)
                 }
                 _ => Err(SignatureError::Malformed),
@@ -152,26 +152,26 @@ impl Judge {
     fn verify_one(
         &self,
         request: &Request<'_>,
-        (items, parameters): (&[Item], &Parameters),
-        signature: &Bare,
+        (components, parameters): (&[Item], &Parameters),
+        signature: &BareItem,
         now: i64,
     ) -> Result<Signed, SignatureError> {
-        let Bare::Bytes(signature) = signature else {
+        let BareItem::Bytes(signature) = signature else {
             return Err(SignatureError::Malformed);
         };
         self.check_times(parameters, now)?;
         let nonce = match parameter(parameters, "nonce") {
             None if self.rules.nonce => return Err(SignatureError::NotCovered),
             None => None,
-            Some(Bare::Text(nonce)) if is_id(nonce) => Some(nonce.clone()),
+            Some(BareItem::Text(nonce)) if is_id(nonce) => Some(nonce.clone()),
             Some(_) => return Err(SignatureError::Malformed),
         };
         if let Some(tag) = &self.rules.tag
-            && parameter(parameters, "tag") != Some(&Bare::Text(tag.clone()))
+            && parameter(parameters, "tag") != Some(&BareItem::Text(tag.clone()))
         {
             return Err(SignatureError::NotCovered);
         }
-        let covered = Covered::from_items(items).ok_or(SignatureError::Malformed)?;
+        let covered = CoveredComponents::from_items(components).ok_or(SignatureError::Malformed)?;
         let mut required = self.rules.components.iter();
         if !covered.has(CONTENT_DIGEST.as_str())
             || !required.all(|name| covered.covers(name, request.target))
@@ -184,7 +184,7 @@ impl Judge {
         }
         let keys = self.matching_keys(parameters)?;
         let base =
-            signature_base(request, items, parameters).ok_or(SignatureError::BadSignature)?;
+            signature_base(request, components, parameters).ok_or(SignatureError::BadSignature)?;
         if !keys
             .iter()
             .any(|key| key.verify(base.as_bytes(), signature))
@@ -198,21 +198,22 @@ impl Judge {
 
     fn check_times(&self, parameters: &Parameters, now: i64) -> Result<(), SignatureError> {
         match parameter(parameters, "created") {
-            Some(Bare::Integer(at)) if at.abs_diff(now) <= u64::from(self.rules.tolerance) => {}
-            Some(Bare::Integer(_)) | None => return Err(SignatureError::Stale),
+            Some(BareItem::Integer(created))
+                if created.abs_diff(now) <= u64::from(self.rules.tolerance) => {}
+            Some(BareItem::Integer(_)) | None => return Err(SignatureError::Stale),
             Some(_) => return Err(SignatureError::Malformed),
         }
         match parameter(parameters, "expires") {
-            Some(Bare::Integer(at)) if *at < now => Err(SignatureError::Stale),
-            Some(Bare::Integer(_)) | None => Ok(()),
+            Some(BareItem::Integer(expires)) if *expires < now => Err(SignatureError::Stale),
+            Some(BareItem::Integer(_)) | None => Ok(()),
             Some(_) => Err(SignatureError::Malformed),
         }
     }
 
     /// Returns the keys that fit the parameters `keyid` and `alg` of a signature.
-    fn matching_keys(&self, parameters: &Parameters) -> Result<Vec<&Pinned>, SignatureError> {
+    fn matching_keys(&self, parameters: &Parameters) -> Result<Vec<&PinnedKey>, SignatureError> {
         let text = |name: &str| match parameter(parameters, name) {
-            Some(Bare::Text(text)) => Ok(Some(text.as_str())),
+            Some(BareItem::Text(text)) => Ok(Some(text.as_str())),
             None => Ok(None),
             Some(_) => Err(SignatureError::Malformed),
         };
@@ -222,7 +223,7 @@ impl Judge {
             return Err(SignatureError::UnknownKey);
         }
         let has_algorithm =
-            |key: &&&Pinned| algorithm.is_none() || key.algorithm().http() == algorithm;
+            |key: &&&PinnedKey| algorithm.is_none() || key.algorithm().http() == algorithm;
         let matching: Vec<_> = keys
             .iter()
             .filter(has_algorithm)
@@ -236,7 +237,7 @@ impl Judge {
     }
 }
 
-fn parameter<'a>(parameters: &'a Parameters, name: &str) -> Option<&'a Bare> {
+fn parameter<'a>(parameters: &'a Parameters, name: &str) -> Option<&'a BareItem> {
     let entry = parameters.iter().find(|(key, _)| key == name);
     entry.map(|(_, value)| value)
 }
@@ -254,16 +255,16 @@ fn hex(bytes: &[u8]) -> String {
 /// lacks one of the signed components.
 fn signature_base(
     request: &Request<'_>,
-    items: &[Item],
+    components: &[Item],
     parameters: &Parameters,
 ) -> Option<String> {
     let mut base = String::new();
-    for item in items {
-        let value = component(request, item)?;
+    for item in components {
+        let value = component_value(request, item)?;
         // Writing into a String can't fail.
         writeln!(base, "{item}: {value}").unwrap_or_default();
     }
-    let parameters = Member::Inner(items.to_vec(), parameters.clone());
+    let parameters = Member::InnerList(components.to_vec(), parameters.clone());
     write!(base, "\"@signature-params\": {parameters}").unwrap_or_default();
     Some(base)
 }
@@ -288,26 +289,26 @@ pub fn prepare(
     signing: &SignatureParameters<'_>,
 ) -> Option<(String, String)> {
     let item = |name: &&str| Item {
-        value: Bare::Text((*name).to_owned()),
+        value: BareItem::Text((*name).to_owned()),
         parameters: Vec::new(),
     };
     let items: Vec<_> = components.iter().map(item).collect();
-    let text = |name: &str, value: &str| (name.to_owned(), Bare::Text(value.to_owned()));
+    let text = |name: &str, value: &str| (name.to_owned(), BareItem::Text(value.to_owned()));
     let mut parameters = vec![
-        ("created".to_owned(), Bare::Integer(signing.created)),
+        ("created".to_owned(), BareItem::Integer(signing.created)),
         text("nonce", signing.nonce),
         text("alg", signing.algorithm.http()?),
     ];
     parameters.extend(signing.key.map(|key| text("keyid", key)));
     let base = signature_base(request, &items, &parameters)?;
-    let input = Member::Inner(items, parameters);
+    let input = Member::InnerList(items, parameters);
     Some((format!("sig1={input}"), base))
 }
 
 /// Returns the value of the header `Signature` for the bytes of a new signature.
 #[must_use]
 pub fn signature(bytes: Vec<u8>) -> String {
-    format!("sig1={}", Bare::Bytes(bytes))
+    format!("sig1={}", BareItem::Bytes(bytes))
 }
 
 #[cfg(test)]

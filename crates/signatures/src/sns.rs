@@ -147,7 +147,7 @@ impl Topic {
     }
 
     /// Returns whether this URL is one at which SNS publishes its certificates.
-    fn is_certificate(&self, url: &str) -> bool {
+    fn is_certificate_url(&self, url: &str) -> bool {
         let name = self.path_at_topic_host(url);
         let name = name.and_then(|path| path.strip_prefix("/SimpleNotificationService-"));
         let name = name.and_then(|name| name.strip_suffix(".pem"));
@@ -174,7 +174,7 @@ impl Message {
     pub fn certificate_url(&self, topics: &[Topic]) -> Result<&str, MessageError> {
         let topic = topics.iter().find(|topic| topic.arn == self.topic_arn);
         let topic = topic.ok_or(MessageError::OtherTopic)?;
-        let is_from_sns = topic.is_certificate(&self.certificate_url);
+        let is_from_sns = topic.is_certificate_url(&self.certificate_url);
         is_from_sns
             .then_some(self.certificate_url.as_str())
             .ok_or(MessageError::ForeignCertificate)

@@ -111,7 +111,7 @@ impl Scheme for Basic {
 
 /// Returns `user:password` from a Secret that has the keys of the type `kubernetes.io/basic-auth`.
 #[must_use]
-pub fn of_keys(values: &BTreeMap<String, SecretBytes>) -> Option<SecretBytes> {
+pub fn credentials_from_secret(values: &BTreeMap<String, SecretBytes>) -> Option<SecretBytes> {
     let user = trimmed_secret(values.get("username")?);
     let password = trimmed_secret(values.get("password")?);
     Some(Arc::new([user, b":", password].concat().into()))
@@ -131,3 +131,7 @@ fn split_credentials(credentials: &[u8]) -> Option<(&[u8], &[u8])> {
     let colon = credentials.iter().position(|byte| *byte == b':')?;
     Some((credentials.get(..colon)?, credentials.get(colon + 1..)?))
 }
+
+/// Name of [`credentials_from_secret`] in earlier releases.
+#[doc(hidden)]
+pub use credentials_from_secret as of_keys;

@@ -7,9 +7,9 @@ use api::ingestor::{Auth, SecretAuth};
 use http::HeaderMap;
 
 use super::{
-    body_mac::{SignsBody, about},
+    body_mac::{SignsBody, describe_scheme},
     scheme::{About, Header, JSON, Provider},
-    written::Written,
+    written::SignatureFormat,
 };
 
 #[derive(Clone, Copy, Debug)]
@@ -20,14 +20,14 @@ impl SignsBody for Bitbucket {
         headers: &[Header::hidden(Self::SIGNATURE)],
         event: Some("x-event-key"),
         provider: Some(Provider::new("Bitbucket", &[JSON])),
-        ..about(
+        ..describe_scheme(
             "bitbucket",
             "HMAC-SHA256 of the body in X-Hub-Signature",
             "the secret of the webhook in Bitbucket",
         )
     };
     const SIGNATURE: &'static str = "x-hub-signature";
-    const WRITTEN: Written = Written::Hex("sha256=");
+    const WRITTEN: SignatureFormat = SignatureFormat::Hex("sha256=");
     const DELIVERY: &'static str = "x-request-uuid";
 
     fn config(auth: &Auth) -> Option<&SecretAuth> {

@@ -12,7 +12,7 @@ use super::{
     optional_header,
     request::{Outgoing, Request},
     scheme::{About, Bad, Material, Scheme, SecretFormat, Signed, to_headers},
-    written::Written,
+    written::SignatureFormat,
 };
 
 /// Properties of a webhook provider whose signatures cover only the body of a request.
@@ -21,7 +21,7 @@ pub trait SignsBody: fmt::Debug + Send + Sync + 'static {
     const ABOUT: About;
     /// Name of the header with the request's signature.
     const SIGNATURE: &'static str;
-    const WRITTEN: Written;
+    const WRITTEN: SignatureFormat;
     /// Name of the header with the delivery's id, which `zen-fabric send` sets.
     const DELIVERY: &'static str;
 
@@ -35,13 +35,17 @@ pub trait SignsBody: fmt::Debug + Send + Sync + 'static {
 
 /// Returns the description of a scheme in which only the body is signed. It has what all such schemes have in
 /// common, and each provider adds its headers.
-pub(super) const fn about(name: &'static str, summary: &'static str, holds: &'static str) -> About {
+pub(super) const fn describe_scheme(
+    name: &'static str,
+    summary: &'static str,
+    secret_hint: &'static str,
+) -> About {
     About {
         name,
         flag: name,
         summary,
         secret: Some(SecretFormat {
-            holds,
+            holds: secret_hint,
             shortest: MIN_SECRET,
         }),
         headers: &[],

@@ -5,9 +5,9 @@
 use api::ingestor::{Auth, SecretAuth};
 
 use super::{
-    body_mac::{SignsBody, about},
+    body_mac::{SignsBody, describe_scheme},
     scheme::{About, FORM, Header, JSON, Provider},
-    written::Written,
+    written::SignatureFormat,
 };
 
 #[derive(Clone, Copy, Debug)]
@@ -26,14 +26,14 @@ impl SignsBody for Github {
             ],
             ..Provider::new("GitHub", &[JSON, FORM])
         }),
-        ..about(
+        ..describe_scheme(
             "github",
             "HMAC-SHA256 of the body in X-Hub-Signature-256",
             "the secret that you gave GitHub",
         )
     };
     const SIGNATURE: &'static str = "x-hub-signature-256";
-    const WRITTEN: Written = Written::Hex("sha256=");
+    const WRITTEN: SignatureFormat = SignatureFormat::Hex("sha256=");
     const DELIVERY: &'static str = "x-github-delivery";
 
     fn config(auth: &Auth) -> Option<&SecretAuth> {

@@ -73,7 +73,7 @@ struct PlaceholderValues<'a> {
     id: &'a str,
     method: &'a str,
     target: &'a str,
-    base: &'a str,
+    base_url: &'a str,
 }
 
 impl Scheme for Hmac {
@@ -158,8 +158,8 @@ impl Scheme for Hmac {
 
     /// Returns the HMAC of a provider's challenge. Zoom sends one before it sends events.
     fn respond(&self, request: &Request<'_>, challenge: &str) -> Option<String> {
-        let (key, _) = self.find_signer(request).ok()?;
-        let tag = self.keys.respond(key, challenge.as_bytes())?;
+        let (key_index, _) = self.find_signer(request).ok()?;
+        let tag = self.keys.tag_by_key(key_index, challenge.as_bytes())?;
         Some(hex(tag.as_ref()))
     }
 
@@ -168,14 +168,14 @@ impl Scheme for Hmac {
         let timestamp_header = time_header(config, &config.header.to_ascii_lowercase());
         let timestamp_header = timestamp_header.map_err(|error| error.to_string())?;
         let now = outgoing.now.to_string();
-        let request_base = outgoing.base();
+        let request_base = outgoing.origin();
         let values = PlaceholderValues {
             body: outgoing.body,
             time: now.as_bytes(),
             id: outgoing.id,
             method: outgoing.method.as_str(),
             target: outgoing.target(),
-            base: config
+            base_url: config
                 .public_url
                 .as_deref()
                 .unwrap_or(&request_base)
@@ -218,7 +218,7 @@ impl Hmac {
         let time = self
             .time_header
             .as_ref()
-            .map(|time| time.value_of(request))
+            .map(|time| time.signed_time(request))
             .transpose()?;
         if let Some(time) = time {
             check_fresh(parse_time(time)?, request.now, self.tolerance)?;
@@ -234,21 +234,21 @@ impl Hmac {
             id: id.unwrap_or_default(),
             method: request.method.as_str(),
             target: request.target,
-            base: &self.base_url,
+            base_url: &self.base_url,
         };
         let signatures = list::signatures(header, self.prefix.as_bytes())?;
         let expected = self.keys.tags(&values.signed_parts(&self.template));
         let signatures = signatures.into_iter();
-        let key = signatures
-            .filter_map(|text| decode(self.encoding, text))
+        let key_index = signatures
+            .filter_map(|text| decode_signature(self.encoding, text))
             .find_map(|signature| expected.position(&signature));
-        Ok((key.ok_or(Rejected::BadSignature)?, id))
+        Ok((key_index.ok_or(Rejected::BadSignature)?, id))
     }
 }
 
 impl TimeHeader {
     /// Returns the signed time in the request: the whole header, or its value after the prefix, such as `t=`.
-    fn value_of<'a>(&self, request: &Request<'a>) -> Result<&'a [u8], Rejection> {
+    fn signed_time<'a>(&self, request: &Request<'a>) -> Result<&'a [u8], Rejection> {
         let header = required_header(request, &self.header)?;
         if self.prefix.is_empty() {
             return Ok(header);
@@ -272,7 +272,7 @@ impl<'a> PlaceholderValues<'a> {
                 TemplatePart::Value(Placeholder::Method) => pieces.push(self.method.as_bytes()),
                 TemplatePart::Value(Placeholder::Path) => pieces.push(self.target.as_bytes()),
                 TemplatePart::Value(Placeholder::Url) => {
-                    pieces.extend([self.base.as_bytes(), self.target.as_bytes()]);
+                    pieces.extend([self.base_url.as_bytes(), self.target.as_bytes()]);
                 }
             }
         }
@@ -280,7 +280,7 @@ impl<'a> PlaceholderValues<'a> {
     }
 }
 
-fn decode(encoding: HmacEncoding, text: &[u8]) -> Option<Vec<u8>> {
+fn decode_signature(encoding: HmacEncoding, text: &[u8]) -> Option<Vec<u8>> {
     // The longest valid signature is a SHA-512 in hexadecimal, with 128 characters.
     if text.len() > 128 {
         return None;
@@ -300,12 +300,16 @@ fn decode(encoding: HmacEncoding, text: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Returns the header and prefix of the signed time, or `None` if no time is signed.
-fn time_header(config: &HmacAuth, signature: &str) -> Result<Option<TimeHeader>, Unusable> {
+fn time_header(config: &HmacAuth, signature_header: &str) -> Result<Option<TimeHeader>, Unusable> {
     let Some(name) = config.timestamp_header.as_deref() else {
         return Ok(None);
     };
     let header = header_name("hmac.timestampHeader", name)?;
-    let default_prefix = if header == signature { TIME_PREFIX } else { "" };
+    let default_prefix = if header == signature_header {
+        TIME_PREFIX
+    } else {
+        ""
+    };
     let prefix = config.timestamp_prefix.as_deref().unwrap_or(default_prefix);
     Ok(Some(TimeHeader {
         header,

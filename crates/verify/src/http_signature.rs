@@ -7,7 +7,7 @@ use api::ingestor::{Auth, HttpAlgorithm, HttpSignatureAuth, SecretRef};
 use http::{HeaderMap, HeaderValue};
 use signatures::{
     Algorithm, Signer,
-    request::{self, CONTENT_DIGEST, Judge, Rules, SignatureParameters},
+    request::{self, CONTENT_DIGEST, RequestVerifier, Rules, SignatureParameters},
 };
 
 use super::{
@@ -23,7 +23,7 @@ const INPUT: &str = "signature-input";
 const DIGEST: &str = "content-digest";
 
 /// Signature algorithms that are allowed if an `auth` entry `httpSignature` names none.
-const ALGORITHMS: [HttpAlgorithm; 6] = [
+const DEFAULT_ALGORITHMS: [HttpAlgorithm; 6] = [
     HttpAlgorithm::Ed25519,
     HttpAlgorithm::P256,
     HttpAlgorithm::P384,
@@ -37,12 +37,12 @@ const ALGORITHMS: [HttpAlgorithm; 6] = [
 #[derive(Debug)]
 pub struct HttpSignature {
     rules: Rules,
-    verifier: Refreshable<Judge>,
+    verifier: Refreshable<RequestVerifier>,
     /// Scheme and host of the URL that senders use.
     public_origin: (String, String),
     /// True if a signature for the host in the request's own `Host` header is accepted, too. If not, it must be for
     /// the host of the gateway's public URL, which is in `public_origin`.
-    any_host: bool,
+    accepts_any_host: bool,
 }
 
 impl Scheme for HttpSignature {
@@ -88,12 +88,12 @@ impl Scheme for HttpSignature {
         let url = material.place.public_url;
         let (scheme, authority) = url.split_once("://").unwrap_or(("https", url));
         let authority = authority.split('/').next().unwrap_or_default();
-        let rules = rules(config);
-        let judge = Judge::new(rules.clone(), &keys::read_keys(material));
+        let rules = rules_from_config(config);
+        let verifier = RequestVerifier::new(rules.clone(), &keys::read_keys(material));
         Ok(Self {
-            verifier: Refreshable::new(&config.keys, material, judge),
+            verifier: Refreshable::new(&config.keys, material, verifier),
             rules,
-            any_host: material.place.any_host || authority.is_empty(),
+            accepts_any_host: material.place.any_host || authority.is_empty(),
             public_origin: (scheme.to_owned(), authority.to_owned()),
         })
     }
@@ -104,7 +104,7 @@ impl Scheme for HttpSignature {
 
     /// Explains why a value of the key source has no key for the allowed algorithms. `None`: it has one.
     fn unfit(config: &HttpSignatureAuth, value: &[u8]) -> Option<String> {
-        keys::why_unusable(&config.keys, &rules(config).algorithms, value)
+        keys::why_unusable(&config.keys, &rules_from_config(config).algorithms, value)
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
@@ -117,11 +117,11 @@ impl Scheme for HttpSignature {
             headers: request.headers,
             body: request.body,
         };
-        let judge = self.verifier.get();
-        let mut verdict = judge.judge(&message, request.now);
+        let verifier = self.verifier.get();
+        let mut verdict = verifier.verify(&message, request.now);
         // If no public URL is configured, a signature for the request's own `Host` is accepted, too. With a public URL,
         // such a request was meant for another endpoint.
-        let host = optional_header(request, "host").filter(|_| self.any_host);
+        let host = optional_header(request, "host").filter(|_| self.accepts_any_host);
         let host = host.and_then(|host| std::str::from_utf8(host).ok());
         if verdict == Err(request::SignatureError::BadSignature)
             && let Some(host) = host.filter(|host| host != authority)
@@ -130,21 +130,21 @@ impl Scheme for HttpSignature {
                 authority: host,
                 ..message
             };
-            verdict = judge.judge(&message, request.now);
+            verdict = verifier.verify(&message, request.now);
         }
-        let signed = verdict.map_err(|why| rejection(why, request, self.rules.tolerance))?;
+        let signed = verdict.map_err(|why| to_rejection(why, request, self.rules.tolerance))?;
         Ok(Accepted::new(Self::ABOUT.name).with_signed_id(signed.id))
     }
 
     /// Returns the URL from which to fetch a key that is missing. `None`: the keys don't come from a URL.
     fn lacks(&self, _request: &Request<'_>) -> Option<String> {
-        self.verifier.url()
+        self.verifier.keys_url()
     }
 
     /// Replaces the keys by those in `text`, which was fetched from their URL. Returns whether they were replaced.
     fn learn(&self, _url: &str, text: &[u8]) -> bool {
         self.verifier
-            .learn(text, |keys| Judge::new(self.rules.clone(), keys))
+            .replace_keys(text, |keys| RequestVerifier::new(self.rules.clone(), keys))
     }
 
     fn sign(config: &HttpSignatureAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
@@ -153,7 +153,7 @@ impl Scheme for HttpSignature {
         let digest = request::content_digest(outgoing.body);
         let value = HeaderValue::from_str(&digest).map_err(|error| error.to_string())?;
         let headers = HeaderMap::from_iter([(CONTENT_DIGEST, value)]);
-        let base = outgoing.base();
+        let base = outgoing.origin();
         let (scheme, authority) = base.split_once("://").unwrap_or_default();
         let message = request::Request {
             method: outgoing.method.as_str(),
@@ -179,22 +179,22 @@ impl Scheme for HttpSignature {
     }
 }
 
-fn rules(config: &HttpSignatureAuth) -> Rules {
+fn rules_from_config(config: &HttpSignatureAuth) -> Rules {
     let algorithms = if config.algorithms.is_empty() {
-        &ALGORITHMS[..]
+        &DEFAULT_ALGORITHMS[..]
     } else {
         &config.algorithms
     };
     Rules {
         components: config.components.clone(),
-        algorithms: algorithms.iter().copied().map(algorithm).collect(),
+        algorithms: algorithms.iter().copied().map(to_algorithm).collect(),
         tolerance: config.max_age_seconds,
         tag: config.tag.clone(),
         nonce: false,
     }
 }
 
-const fn algorithm(configured: HttpAlgorithm) -> Algorithm {
+const fn to_algorithm(configured: HttpAlgorithm) -> Algorithm {
     match configured {
         HttpAlgorithm::Ed25519 => Algorithm::EdDsa,
         HttpAlgorithm::P256 => Algorithm::Es256,
@@ -212,7 +212,7 @@ fn created_at(request: &Request<'_>) -> Option<i64> {
     rest.split([';', ',']).next()?.trim().parse().ok()
 }
 
-fn rejection(why: request::SignatureError, request: &Request<'_>, tolerance: u32) -> Rejection {
+fn to_rejection(why: request::SignatureError, request: &Request<'_>, tolerance: u32) -> Rejection {
     use request::SignatureError as Why;
     let bad = |detail: &'static str| Rejected::BadSignature.because(detail);
     match why {

@@ -9,7 +9,7 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde_json::{Map, Value, json};
 use signatures::{
     Algorithm, Signer,
-    jwt::{self, Judge, Rules},
+    jwt::{self, Rules, TokenVerifier},
 };
 
 use super::{
@@ -26,7 +26,7 @@ const AUTHORIZATION: &str = "authorization";
 const MAX_LIFETIME_SECONDS: u32 = 3_600;
 
 /// Lifetime, in seconds, of a JSON Web Token that `zen-fabric send` makes.
-const LIFETIME: i64 = 300;
+const NEW_TOKEN_SECONDS: i64 = 300;
 
 /// Verifies requests by a JSON Web Token, for the entry `jwt` of an Ingestor's `auth`. Contains the keys.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub struct Jwt {
     /// Number of seconds for which the gateway recognizes a repeated delivery. `None`: unknown.
     replay_window: Option<u64>,
     rules: Rules,
-    verifier: Refreshable<Judge>,
+    verifier: Refreshable<TokenVerifier>,
 }
 
 impl Scheme for Jwt {
@@ -97,13 +97,13 @@ impl Scheme for Jwt {
             let why = "at least one: a token for somebody else must not pass";
             return Err(Unusable::configuration("jwt.audiences", why));
         }
-        let rules = rules(config);
-        let judge = Judge::new(rules.clone(), &keys::read_keys(material));
+        let rules = rules_from_config(config);
+        let verifier = TokenVerifier::new(rules.clone(), &keys::read_keys(material));
         Ok(Self {
             header: header.transpose()?,
             namespace: material.place.namespace.to_owned(),
             replay_window: material.place.remembered,
-            verifier: Refreshable::new(&config.keys, material, judge),
+            verifier: Refreshable::new(&config.keys, material, verifier),
             rules,
         })
     }
@@ -114,19 +114,19 @@ impl Scheme for Jwt {
 
     /// Explains why a value of the key source has no key for the allowed algorithms. `None`: it has one.
     fn unfit(config: &JwtAuth, value: &[u8]) -> Option<String> {
-        keys::why_unusable(&config.keys, &rules(config).algorithms, value)
+        keys::why_unusable(&config.keys, &rules_from_config(config).algorithms, value)
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
-        let token = self.token(request).ok_or(Rejected::MissingSignature)?;
+        let token = self.token_in(request).ok_or(Rejected::MissingSignature)?;
         let token = std::str::from_utf8(token);
-        let token = token.map_err(|_binary| rejection(jwt::TokenError::Malformed))?;
-        let verdict = self.verifier.get().judge(token, request.now);
+        let token = token.map_err(|_binary| to_rejection(jwt::TokenError::Malformed))?;
+        let verdict = self.verifier.get().verify(token, request.now);
         let token = verdict.map_err(|why| {
             if matches!(why, jwt::TokenError::Expired | jwt::TokenError::NotYetValid) {
                 expiry_rejection(why, token, request.now)
             } else {
-                rejection(why)
+                to_rejection(why)
             }
         })?;
         // The tenant is checked after the signature, so a stranger can't probe for tenants.
@@ -151,13 +151,13 @@ impl Scheme for Jwt {
 
     /// Returns the URL from which to fetch a key that is missing. `None`: the keys don't come from a URL.
     fn lacks(&self, _request: &Request<'_>) -> Option<String> {
-        self.verifier.url()
+        self.verifier.keys_url()
     }
 
     /// Replaces the keys by those in `text`, which was fetched from their URL. Returns whether they were replaced.
     fn learn(&self, _url: &str, text: &[u8]) -> bool {
         self.verifier
-            .learn(text, |keys| Judge::new(self.rules.clone(), keys))
+            .replace_keys(text, |keys| TokenVerifier::new(self.rules.clone(), keys))
     }
 
     fn sign(config: &JwtAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
@@ -185,7 +185,7 @@ impl Jwt {
         }
     }
 
-    fn token<'a>(&self, request: &Request<'a>) -> Option<&'a [u8]> {
+    fn token_in<'a>(&self, request: &Request<'a>) -> Option<&'a [u8]> {
         let Some(header) = &self.header else {
             let text = optional_header(request, AUTHORIZATION)?;
             let (scheme, token) = text.split_at_checked(7)?;
@@ -197,12 +197,17 @@ impl Jwt {
     }
 }
 
-fn rules(config: &JwtAuth) -> Rules {
+fn rules_from_config(config: &JwtAuth) -> Rules {
     let claims = config.claims.iter();
     Rules {
         issuer: config.issuer.clone(),
         audiences: config.audiences.clone(),
-        algorithms: config.algorithms.iter().copied().map(algorithm).collect(),
+        algorithms: config
+            .algorithms
+            .iter()
+            .copied()
+            .map(to_algorithm)
+            .collect(),
         kind: config.kind.clone(),
         claims: claims
             .map(|claim| (claim.name.clone(), claim.values.clone()))
@@ -213,7 +218,7 @@ fn rules(config: &JwtAuth) -> Rules {
     }
 }
 
-const fn algorithm(configured: JwtAlgorithm) -> Algorithm {
+const fn to_algorithm(configured: JwtAlgorithm) -> Algorithm {
     match configured {
         JwtAlgorithm::Rs256 => Algorithm::Rs256,
         JwtAlgorithm::Rs384 => Algorithm::Rs384,
@@ -228,7 +233,7 @@ const fn algorithm(configured: JwtAlgorithm) -> Algorithm {
     }
 }
 
-fn rejection(why: jwt::TokenError) -> Rejection {
+fn to_rejection(why: jwt::TokenError) -> Rejection {
     use jwt::TokenError as Why;
     let (why, detail) = match why {
         Why::Malformed => (Rejected::Malformed, "what came is no JSON Web Token"),
@@ -274,9 +279,9 @@ fn expiry_rejection(why: jwt::TokenError, token: &str, now: i64) -> Rejection {
     let claims = token.split('.').nth(1);
     let claims = claims.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok());
     let claims: Option<Value> = claims.and_then(|text| serde_json::from_slice(&text).ok());
-    let at = claims.and_then(|claims| claims.get(claim)?.as_i64());
-    let Some(age) = at.map(|at| now.saturating_sub(at)) else {
-        return rejection(why);
+    let claimed_time = claims.and_then(|claims| claims.get(claim)?.as_i64());
+    let Some(age) = claimed_time.map(|claimed_time| now.saturating_sub(claimed_time)) else {
+        return to_rejection(why);
     };
     let seconds = age.unsigned_abs();
     let detail = if age < 0 {
@@ -302,7 +307,7 @@ fn new_claims(config: &JwtAuth, outgoing: &Outgoing<'_>) -> Value {
     }
     let standard = json!({
         "iss": config.issuer, "aud": config.audiences.first(), "jti": outgoing.id,
-        "iat": outgoing.now, "nbf": outgoing.now, "exp": outgoing.now + LIFETIME,
+        "iat": outgoing.now, "nbf": outgoing.now, "exp": outgoing.now + NEW_TOKEN_SECONDS,
     });
     claims.extend(standard.as_object().cloned().unwrap_or_default());
     claims.into()

@@ -93,7 +93,7 @@ pub(super) struct Refreshable<J> {
 struct CurrentKeys<J> {
     verifier: Arc<J>,
     /// Response of the URL from which the present keys were read.
-    text: Vec<u8>,
+    response: Vec<u8>,
 }
 
 impl<J: fmt::Debug> fmt::Debug for Refreshable<J> {
@@ -105,12 +105,12 @@ impl<J: fmt::Debug> fmt::Debug for Refreshable<J> {
 impl<J> Refreshable<J> {
     /// Wraps a verifier. If its keys come from a URL, the response is kept, so that an unchanged one is recognized.
     pub(super) fn new(source: &KeySource, material: &Material<'_>, verifier: J) -> Self {
-        let text = material.secrets.first().filter(|_| source.url.is_some());
+        let response = material.secrets.first().filter(|_| source.url.is_some());
         Self {
             url: source.url.clone(),
             current: RwLock::new(CurrentKeys {
                 verifier: Arc::new(verifier),
-                text: text.map_or_else(Vec::new, |text| text.to_vec()),
+                response: response.map_or_else(Vec::new, |response| response.to_vec()),
             }),
         }
     }
@@ -121,23 +121,27 @@ impl<J> Refreshable<J> {
     }
 
     /// Returns the URL that may have newer keys. `None`: the keys come from a Secret or a `ConfigMap`.
-    pub(super) fn url(&self) -> Option<String> {
+    pub(super) fn keys_url(&self) -> Option<String> {
         self.url.clone()
     }
 
     /// Replaces the verifier by one with the keys in `response`, which the URL has returned. Returns false if the
     /// response is already in use, or has no keys.
-    pub(super) fn learn(&self, text: &[u8], make: impl FnOnce(&[Key]) -> J) -> bool {
-        let is_current = |current: &CurrentKeys<J>| current.text == text;
+    pub(super) fn replace_keys(
+        &self,
+        response: &[u8],
+        make_verifier: impl FnOnce(&[Key]) -> J,
+    ) -> bool {
+        let is_current = |current: &CurrentKeys<J>| current.response == response;
         if is_current(&self.current.read().unwrap_or_else(PoisonError::into_inner)) {
             return false;
         }
-        let Ok(keys) = keys::read(text, None, Trust::Public) else {
+        let Ok(keys) = keys::read(response, None, Trust::Public) else {
             return false;
         };
         let newer = CurrentKeys {
-            verifier: Arc::new(make(&keys)),
-            text: text.to_vec(),
+            verifier: Arc::new(make_verifier(&keys)),
+            response: response.to_vec(),
         };
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = newer;
         true

@@ -212,12 +212,12 @@ impl Verifier {
         let descriptor = Descriptor::find(auth).ok_or_else(ambiguous)?;
         let about = &descriptor.about;
         let min_length = about.secret.map_or(0, |secret| secret.shortest);
-        let texts = || {
+        let trimmed = || {
             values
                 .iter()
                 .map(|(name, value)| (*name, trimmed_secret(value)))
         };
-        let (names, usable): (Vec<&str>, Vec<&[u8]>) = texts()
+        let (names, usable): (Vec<&str>, Vec<&[u8]>) = trimmed()
             .filter(|(_, secret)| !secret.is_empty() && secret.len() >= min_length)
             .filter(|(_, secret)| !is_placeholder(secret))
             .take(MAX_SECRETS)
@@ -240,7 +240,7 @@ impl Verifier {
         if let Some(format) = about.secret.filter(|_| scheme.keys() == 0) {
             let unfit = if values.is_empty() {
                 Unfit::Absent
-            } else if texts().all(|(_, secret)| is_placeholder(secret)) {
+            } else if trimmed().all(|(_, secret)| is_placeholder(secret)) {
                 Unfit::Placeholder
             } else if usable.is_empty() {
                 Unfit::Short(min_length)
@@ -282,7 +282,10 @@ impl Verifier {
     ) -> Result<(Self, Held), Unusable> {
         let source = Descriptor::find(auth).and_then(|scheme| scheme.source(auth));
         let named_keys = source.and_then(Source::key);
-        let credentials = auth.basic.as_ref().and_then(|_| basic::of_keys(data));
+        let credentials = auth
+            .basic
+            .as_ref()
+            .and_then(|_| basic::credentials_from_secret(data));
         let mut several = Several::of(auth, data);
         let key_names = named_keys.or_else(|| several.as_ref().map(|several| &*several.keys));
         let values: Vec<(&str, &SecretBytes)> = match (key_names, &credentials) {
@@ -435,10 +438,10 @@ impl Verifier {
 /// first entry whose signature the request has, or else a missing signature.
 pub fn verify<'a>(
     verifiers: &[Verifier],
-    security: &[HeaderName],
+    unique_headers: &[HeaderName],
     message: impl Into<Request<'a>>,
 ) -> Result<Accepted<'a>, Rejected> {
-    judge(verifiers, security, message).map_err(|rejection| rejection.why)
+    judge(verifiers, unique_headers, message).map_err(|rejection| rejection.why)
 }
 
 /// Verifies a request like [`verify`], but explains a refusal in detail for the endpoint's operator.
@@ -447,12 +450,12 @@ pub fn verify<'a>(
 /// A security header occurs twice, or no entry accepts the request, as for [`verify`].
 pub fn judge<'a>(
     verifiers: &[Verifier],
-    security: &[HeaderName],
+    unique_headers: &[HeaderName],
     message: impl Into<Request<'a>>,
 ) -> Result<Accepted<'a>, Rejection> {
     let request = message.into();
-    let mut security = security.iter();
-    if let Some(name) = security.find(|name| twice(request.headers, name)) {
+    let mut unique_headers = unique_headers.iter();
+    if let Some(name) = unique_headers.find(|name| twice(request.headers, name)) {
         let detail = format!("{} came twice", title_case(name.as_str()));
         return Err(Rejected::Malformed.because(detail));
     }
@@ -463,8 +466,8 @@ pub fn judge<'a>(
             Err(rejection) => {
                 let is_unsigned =
                     |rejection: &Rejection| rejection.why == Rejected::MissingSignature;
-                let says_more = |first: &Rejection| is_unsigned(first) && !is_unsigned(&rejection);
-                if first.as_ref().is_none_or(|(_, first)| says_more(first)) {
+                let replaces = |first: &Rejection| is_unsigned(first) && !is_unsigned(&rejection);
+                if first.as_ref().is_none_or(|(_, first)| replaces(first)) {
                     first = Some((verifier, rejection));
                 }
             }

@@ -57,8 +57,8 @@ impl Keys {
     }
 
     /// Returns the HMAC of a provider's challenge by the key with this index.
-    pub(super) fn respond(&self, key: usize, text: &[u8]) -> Option<Tag> {
-        self.0.get(key).map(|key| tag(key, &[text]))
+    pub(super) fn tag_by_key(&self, key_index: usize, challenge: &[u8]) -> Option<Tag> {
+        self.0.get(key_index).map(|key| tag(key, &[challenge]))
     }
 
     /// Returns whether one of the signatures is the HMAC of a signed text by one of the keys. `pieces` are the
@@ -109,13 +109,13 @@ fn init_mac<M: KeyInit>(secret: &[u8]) -> M {
 
 fn tag(key: &Key, pieces: &[&[u8]]) -> Tag {
     match key {
-        Key::Sha1(key) => finish(key, pieces),
-        Key::Sha256(key) => finish(key, pieces),
-        Key::Sha512(key) => finish(key, pieces),
+        Key::Sha1(key) => compute_tag(key, pieces),
+        Key::Sha256(key) => compute_tag(key, pieces),
+        Key::Sha512(key) => compute_tag(key, pieces),
     }
 }
 
-fn finish<M: Mac + Clone>(key: &M, pieces: &[&[u8]]) -> Tag {
+fn compute_tag<M: Mac + Clone>(key: &M, pieces: &[&[u8]]) -> Tag {
     let mut mac = key.clone();
     for piece in pieces {
         mac.update(piece);

@@ -4,7 +4,7 @@
 //! here, since each endpoint has authorities of its own.
 
 use api::ingestor::{Auth, MtlsAuth, SecretRef};
-use signatures::certificate::{self, Judge, Names, authorities};
+use signatures::certificate::{self, CertificateVerifier, Names, authorities};
 
 use super::{
     Accepted, Rejected, Rejection, Unusable,
@@ -16,9 +16,9 @@ use super::{
 /// trusted certificate authorities.
 #[derive(Debug)]
 pub struct Mtls {
-    verifier: Judge,
+    verifier: CertificateVerifier,
     /// Number of values in the Secret or `ConfigMap` that hold certificate authorities.
-    bundles: usize,
+    bundle_count: usize,
 }
 
 impl Scheme for Mtls {
@@ -65,14 +65,14 @@ impl Scheme for Mtls {
             emails: config.email_addresses.clone(),
         };
         Ok(Self {
-            bundles: bundles.len(),
-            verifier: Judge::new(bundles.into_iter().flatten().collect(), names),
+            bundle_count: bundles.len(),
+            verifier: CertificateVerifier::new(bundles.into_iter().flatten().collect(), names),
         })
     }
 
     /// Returns the number of usable CA bundles.
     fn keys(&self) -> usize {
-        self.bundles
+        self.bundle_count
     }
 
     /// Explains why a value of the Secret or `ConfigMap` is no CA bundle. `None`: it is one.
@@ -81,8 +81,8 @@ impl Scheme for Mtls {
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
-        let verdict = self.verifier.judge(request.certificates, request.now);
-        verdict.map_err(rejection)?;
+        let verdict = self.verifier.verify(request.certificates, request.now);
+        verdict.map_err(to_rejection)?;
         Ok(Accepted::new(Self::ABOUT.name))
     }
 
@@ -92,7 +92,7 @@ impl Scheme for Mtls {
     }
 }
 
-fn rejection(why: certificate::CertificateError) -> Rejection {
+fn to_rejection(why: certificate::CertificateError) -> Rejection {
     use certificate::CertificateError as Why;
     match why {
         Why::Missing => Rejected::MissingSignature.because("the client showed no certificate"),

@@ -6,9 +6,9 @@
 use api::ingestor::{Auth, SecretAuth};
 
 use super::{
-    body_mac::{SignsBody, about},
+    body_mac::{SignsBody, describe_scheme},
     scheme::{About, Header, JSON, Provider},
-    written::Written,
+    written::SignatureFormat,
 };
 
 #[derive(Clone, Copy, Debug)]
@@ -18,14 +18,14 @@ impl SignsBody for PagerDuty {
     const ABOUT: About = About {
         headers: &[Header::hidden(Self::SIGNATURE)],
         provider: Some(Provider::new("PagerDuty", &[JSON])),
-        ..about(
+        ..describe_scheme(
             "pagerduty",
             "HMAC-SHA256 of the body in X-PagerDuty-Signature",
             "the secret that PagerDuty showed when the subscription was made",
         )
     };
     const SIGNATURE: &'static str = "x-pagerduty-signature";
-    const WRITTEN: Written = Written::ListOfHex("v1=");
+    const WRITTEN: SignatureFormat = SignatureFormat::ListOfHex("v1=");
     const DELIVERY: &'static str = "x-webhook-id";
 
     fn config(auth: &Auth) -> Option<&SecretAuth> {

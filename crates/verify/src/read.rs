@@ -48,11 +48,11 @@ pub(super) fn parse_unix_seconds(text: &[u8]) -> Result<i64, Rejection> {
 }
 
 /// Checks that a request was signed at most `tolerance` seconds before or after `now`.
-pub(super) fn check_fresh(at: i64, now: i64, tolerance: u32) -> Result<(), Rejection> {
-    if at.abs_diff(now) <= u64::from(tolerance) {
+pub(super) fn check_fresh(signed_at: i64, now: i64, tolerance: u32) -> Result<(), Rejection> {
+    if signed_at.abs_diff(now) <= u64::from(tolerance) {
         Ok(())
     } else {
-        Err(Rejection::stale(now.saturating_sub(at), tolerance))
+        Err(Rejection::stale(now.saturating_sub(signed_at), tolerance))
     }
 }
 

@@ -82,14 +82,14 @@ impl From<Rejected> for Rejection {
 
 impl Rejection {
     /// Creates the refusal of a request that was signed `age` seconds ago, or ahead of now if that is negative.
-    pub(super) fn stale(age: i64, allowed: u32) -> Self {
+    pub(super) fn stale(age: i64, tolerance: u32) -> Self {
         let seconds = age.unsigned_abs();
         let detail = if age < 0 {
             format!(
-                "signed {seconds} s ahead of this clock, {allowed} s are allowed: a clock is wrong"
+                "signed {seconds} s ahead of this clock, {tolerance} s are allowed: a clock is wrong"
             )
         } else {
-            format!("signed {seconds} s ago, {allowed} s are allowed")
+            format!("signed {seconds} s ago, {tolerance} s are allowed")
         };
         Rejected::Stale.because(detail).with_age(age)
     }

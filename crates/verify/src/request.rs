@@ -71,7 +71,7 @@ impl Outgoing<'_> {
     }
 
     /// Returns the request's URL without its path: scheme and host.
-    pub(super) fn base(&self) -> String {
+    pub(super) fn origin(&self) -> String {
         let scheme = self.uri.scheme_str().unwrap_or("https");
         let host = self.uri.authority();
         format!("{scheme}://{}", host.map_or("", |host| host.as_str()))

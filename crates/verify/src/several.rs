@@ -73,8 +73,8 @@ impl Several {
     #[must_use]
     pub fn of(auth: &Auth, data: &BTreeMap<String, SecretBytes>) -> Option<Self> {
         let secret = Descriptor::find(auth)?.secret(auth)?;
-        let is_user = auth.basic.is_some() && basic::of_keys(data).is_some();
-        if secret.key.is_some() || is_user || data.len() < 2 {
+        let is_basic_auth = auth.basic.is_some() && basic::credentials_from_secret(data).is_some();
+        if secret.key.is_some() || is_basic_auth || data.len() < 2 {
             return None;
         }
         let keys = likely_keys(auth, data);
@@ -87,7 +87,7 @@ impl Several {
 
 /// Guesses by names and contents which values of a Secret are keys, and returns their names.
 fn likely_keys(auth: &Auth, data: &BTreeMap<String, SecretBytes>) -> Vec<String> {
-    let has_secret = data
+    let has_secret_name = data
         .keys()
         .any(|name| name_suggests_secret(name) == Some(true));
     let guesses = data.iter().map(|(name, value)| {
@@ -99,15 +99,13 @@ fn likely_keys(auth: &Auth, data: &BTreeMap<String, SecretBytes>) -> Vec<String>
             _ if auth.mtls.is_some() || is_file(value) => KeyGuess::Other,
             Some(false) => KeyGuess::Other,
             // Beside a name such as `api_secret`, a name such as `api_key` is the public half of the pair.
-            None if has_secret
+            None if has_secret_name
                 && name_words(name).len() > 1
                 && name.to_ascii_lowercase().ends_with("key") =>
             {
                 KeyGuess::Other
             }
-            Some(true) if value.len() >= MIN_KEY_BYTES && !is_ordinary_value(value) => {
-                KeyGuess::Key
-            }
+            Some(true) if value.len() >= MIN_KEY_BYTES && !is_number_or_url(value) => KeyGuess::Key,
             Some(true) | None => guess_by_content(auth, value),
         };
         (name, guess)
@@ -138,12 +136,12 @@ fn name_suggests_secret(name: &str) -> Option<bool> {
 /// Splits the name of a Secret's value, such as `client-id`, `CLIENT_ID` or `clientId`, into words in lower case.
 fn name_words(name: &str) -> Vec<String> {
     let mut words = String::new();
-    let mut lower = false;
+    let mut after_lowercase = false;
     for letter in name.chars() {
-        if lower && letter.is_ascii_uppercase() {
+        if after_lowercase && letter.is_ascii_uppercase() {
             words.push(' ');
         }
-        lower = letter.is_ascii_lowercase();
+        after_lowercase = letter.is_ascii_lowercase();
         words.push(letter.to_ascii_lowercase());
     }
     let words = words.split(|letter: char| !letter.is_ascii_alphabetic());
@@ -174,7 +172,7 @@ fn is_file(value: &[u8]) -> bool {
 }
 
 /// Returns whether a value of a Secret is a number, a time, an address or a URL, and so no key.
-fn is_ordinary_value(value: &[u8]) -> bool {
+fn is_number_or_url(value: &[u8]) -> bool {
     let url = value.windows(3).any(|part| part == b"://");
     url || value.is_ascii() && !value.iter().any(u8::is_ascii_alphabetic)
 }
@@ -184,7 +182,7 @@ fn guess_by_content(auth: &Auth, value: &[u8]) -> KeyGuess {
     let Ok(text) = std::str::from_utf8(value) else {
         return KeyGuess::Key;
     };
-    if is_ordinary_value(value) || is_public_id(text) {
+    if is_number_or_url(value) || is_public_id(text) {
         return KeyGuess::Other;
     }
     if text.len() >= MIN_KEY_BYTES && is_id(text) {
@@ -196,7 +194,7 @@ fn guess_by_content(auth: &Auth, value: &[u8]) -> KeyGuess {
     // A chosen password needn't look random. It counts if the Secret has only values such as `user:password`.
     let password = text.split_once(':').map(|(_, password)| password);
     if auth.basic.is_some()
-        && password.is_some_and(|password| !is_ordinary_value(password.as_bytes()))
+        && password.is_some_and(|password| !is_number_or_url(password.as_bytes()))
     {
         return KeyGuess::Unsure;
     }
@@ -207,9 +205,9 @@ fn guess_by_content(auth: &Auth, value: &[u8]) -> KeyGuess {
 /// key of Stripe, an access key's id at AWS.
 fn is_public_id(text: &str) -> bool {
     let rest = text.strip_prefix("AC").unwrap_or_default();
-    let is_account = rest.len() == 32 && rest.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_twilio_account = rest.len() == 32 && rest.bytes().all(|byte| byte.is_ascii_hexdigit());
     let mut prefixes = ["pk_live_", "pk_test_", "Iv1.", "Iv23", "AKIA"].iter();
-    is_account || prefixes.any(|start| text.starts_with(start))
+    is_twilio_account || prefixes.any(|start| text.starts_with(start))
 }
 
 /// Returns whether a value of a Secret looks like an id, such as that of an app, and not like a key: a UUID, or
@@ -239,7 +237,7 @@ fn is_random(text: &str) -> bool {
             (before, after) => before != after,
         }
     });
-    let marks = text.bytes().filter(|byte| b"!#$%^&*|~<>?;".contains(byte));
+    let symbols = text.bytes().filter(|byte| b"!#$%^&*|~<>?;".contains(byte));
     // A key needs one change or symbol per six characters, and four are enough for any length.
-    6 * (class_changes.count() + marks.count()) >= text.len().min(24)
+    6 * (class_changes.count() + symbols.count()) >= text.len().min(24)
 }

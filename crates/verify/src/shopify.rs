@@ -8,9 +8,9 @@ use api::ingestor::{Auth, SecretAuth};
 use http::HeaderMap;
 
 use super::{
-    body_mac::{SignsBody, about},
+    body_mac::{SignsBody, describe_scheme},
     scheme::{About, Header, JSON, Provider},
-    written::Written,
+    written::SignatureFormat,
 };
 
 #[derive(Clone, Copy, Debug)]
@@ -21,14 +21,14 @@ impl SignsBody for Shopify {
         headers: &[Header::hidden(Self::SIGNATURE)],
         event: Some("x-shopify-topic"),
         provider: Some(Provider::new("Shopify", &[JSON, "application/xml"])),
-        ..about(
+        ..describe_scheme(
             "shopify",
             "HMAC-SHA256 of the body in X-Shopify-Hmac-Sha256",
             "the client secret of the app, or the one that the shop's notification settings show",
         )
     };
     const SIGNATURE: &'static str = "x-shopify-hmac-sha256";
-    const WRITTEN: Written = Written::Base64;
+    const WRITTEN: SignatureFormat = SignatureFormat::Base64;
     const DELIVERY: &'static str = "x-shopify-event-id";
 
     fn config(auth: &Auth) -> Option<&SecretAuth> {

@@ -10,8 +10,8 @@ use super::{
     request::Request,
     required_header,
     scheme::{About, FORM, Header, JSON, Provider, Signed, to_headers},
-    timed_mac::{SignsTime, about},
-    written::Written,
+    timed_mac::{SignsTime, describe_timed_scheme},
+    written::SignatureFormat,
 };
 
 const TIME: &str = "x-slack-request-timestamp";
@@ -23,14 +23,14 @@ impl SignsTime for Slack {
     const ABOUT: About = About {
         headers: &[Header::hidden(Self::SIGNATURE), Header::stored(TIME)],
         provider: Some(Provider::new("Slack", &[JSON, FORM])),
-        ..about(
+        ..describe_timed_scheme(
             "slack",
             "HMAC-SHA256 of time and body in X-Slack-Signature",
             "the app's signing secret, as Slack shows it under Basic Information",
         )
     };
     const SIGNATURE: &'static str = "x-slack-signature";
-    const WRITTEN: Written = Written::Hex("v0=");
+    const WRITTEN: SignatureFormat = SignatureFormat::Hex("v0=");
     const SIGNED: [&'static str; 2] = ["v0:", ":"];
     const ID: &'static str = "event_id";
 

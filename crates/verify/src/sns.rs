@@ -145,7 +145,9 @@ impl Sns {
             Rejected::MissingSignature
                 .because("the body is no message of Amazon SNS; raw message delivery must be off")
         })?;
-        let url = message.certificate_url(&self.topics).map_err(rejection)?;
+        let url = message
+            .certificate_url(&self.topics)
+            .map_err(to_rejection)?;
         let cache = self
             .certificates
             .read()
@@ -160,13 +162,13 @@ impl Sns {
             Some(at) if why == sns::MessageError::Stale => {
                 Rejection::stale(request.now.saturating_sub(at.as_second()), self.tolerance)
             }
-            _ => rejection(why),
+            _ => to_rejection(why),
         })?;
         Ok(message)
     }
 }
 
-fn rejection(why: sns::MessageError) -> Rejection {
+fn to_rejection(why: sns::MessageError) -> Rejection {
     use sns::MessageError as Why;
     match why {
         Why::Malformed => Rejected::Malformed.because("the body is no message of Amazon SNS"),

@@ -96,7 +96,7 @@ impl Scheme for StandardWebhooks {
             .secrets
             .iter()
             .partition(|secret| secret.starts_with(b"whpk_"));
-        let shared: Vec<_> = shared.into_iter().filter_map(shared_key).collect();
+        let shared: Vec<_> = shared.into_iter().filter_map(decode_hmac_key).collect();
         let public = public.into_iter().filter_map(|secret| {
             let bytes = BASE64.decode(secret.strip_prefix(b"whpk_")?).ok()?;
             ParsedPublicKey::new(&ED25519, bytes).ok()
@@ -134,7 +134,7 @@ impl Scheme for StandardWebhooks {
         let envelope = Envelope::read(request)?;
         check_fresh(parse_unix_seconds(envelope.time)?, request.now, TOLERANCE)?;
         let expected = self.hmac_keys.tags(&envelope.signed_parts(request.body));
-        let mut budget = MAX_VERIFICATIONS;
+        let mut attempts_left = MAX_VERIFICATIONS;
         let valid = envelope
             .signatures
             .split(|byte| *byte == b' ')
@@ -146,7 +146,9 @@ impl Scheme for StandardWebhooks {
             })
             .any(|(version, signature)| match version {
                 b"v1" => expected.contains(&signature),
-                b"v1a" => self.verify_public(&envelope, request.body, &signature, &mut budget),
+                b"v1a" => {
+                    self.verify_ed25519(&envelope, request.body, &signature, &mut attempts_left)
+                }
                 _ => false,
             });
         if !valid {
@@ -175,7 +177,7 @@ impl Scheme for StandardWebhooks {
             )?;
             format!("v1a,{}", BASE64.encode(pair.sign(&pieces.concat())))
         } else {
-            let key = shared_key(secret).ok_or(
+            let key = decode_hmac_key(secret).ok_or(
                 "a secret of standard-webhooks is base64 of at least 8 bytes, with or without `whsec_`",
             )?;
             format!(
@@ -188,7 +190,7 @@ impl Scheme for StandardWebhooks {
 }
 
 /// Decodes an HMAC key from base64, with or without the prefix `whsec_`. `None`: it is invalid or too short.
-fn shared_key(secret: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+fn decode_hmac_key(secret: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     let text = secret.strip_prefix(b"whsec_").unwrap_or(secret);
     let key = BASE64.decode(text).ok().map(Zeroizing::new)?;
     (key.len() >= MIN_SECRET).then_some(key)
@@ -204,21 +206,21 @@ fn private_key(text: &[u8]) -> Option<Ed25519KeyPair> {
 
 impl StandardWebhooks {
     /// Verifies an Ed25519 signature (`v1a`) with each public key. `attempts_left` limits the work for one request.
-    fn verify_public(
+    fn verify_ed25519(
         &self,
         envelope: &Envelope<'_>,
         body: &[u8],
         signature: &[u8],
-        budget: &mut usize,
+        attempts_left: &mut usize,
     ) -> bool {
         if self.public_keys.is_empty() || signature.len() != 64 {
             return false;
         }
         let text = envelope.signed_parts(body).concat();
         self.public_keys.iter().any(|key| {
-            let has_budget = *budget > 0;
-            *budget = budget.saturating_sub(1);
-            has_budget && key.verify_sig(&text, signature).is_ok()
+            let may_try = *attempts_left > 0;
+            *attempts_left = attempts_left.saturating_sub(1);
+            may_try && key.verify_sig(&text, signature).is_ok()
         })
     }
 }

@@ -10,8 +10,8 @@ use super::{
     Rejection, list,
     request::Request,
     scheme::{About, Header, JSON, Provider, Signed, to_headers},
-    timed_mac::{SignsTime, about},
-    written::Written,
+    timed_mac::{SignsTime, describe_timed_scheme},
+    written::SignatureFormat,
 };
 
 #[derive(Clone, Copy, Debug)]
@@ -21,14 +21,14 @@ impl SignsTime for Stripe {
     const ABOUT: About = About {
         headers: &[Header::hidden(Self::SIGNATURE)],
         provider: Some(Provider::new("Stripe", &[JSON])),
-        ..about(
+        ..describe_timed_scheme(
             "stripe",
             "HMAC-SHA256 of time and body in Stripe-Signature",
             "the endpoint's signing secret, `whsec_…`, as Stripe shows it",
         )
     };
     const SIGNATURE: &'static str = "stripe-signature";
-    const WRITTEN: Written = Written::ListOfHex("v1=");
+    const WRITTEN: SignatureFormat = SignatureFormat::ListOfHex("v1=");
     const SIGNED: [&'static str; 2] = ["", "."];
     const ID: &'static str = "id";
 

@@ -299,9 +299,9 @@ fn user_and_password_may_have_separate_keys() {
     let values = [("username", "ali\n"), ("password", "sesame:open")];
     let values = values.map(|(key, value)| (key.to_owned(), secret(value)));
     let values = values.into_iter().collect();
-    let joined = basic::of_keys(&values).unwrap();
+    let joined = basic::credentials_from_secret(&values).unwrap();
     assert_eq!(trimmed_secret(&joined), b"ali:sesame:open");
-    assert!(basic::of_keys(&[("user".to_owned(), secret("ali"))].into()).is_none());
+    assert!(basic::credentials_from_secret(&[("user".to_owned(), secret("ali"))].into()).is_none());
 }
 
 #[test]

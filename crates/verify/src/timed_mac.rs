@@ -14,7 +14,7 @@ use super::{
     request::{Outgoing, Request},
     scheme::{About, Material, Scheme, SecretFormat, Signed},
     time_text,
-    written::Written,
+    written::SignatureFormat,
 };
 
 /// Properties of a webhook provider whose signatures cover a time and the body of a request.
@@ -23,7 +23,7 @@ pub trait SignsTime: fmt::Debug + Send + Sync + 'static {
     const ABOUT: About;
     /// Name of the header with the request's signature.
     const SIGNATURE: &'static str;
-    const WRITTEN: Written;
+    const WRITTEN: SignatureFormat;
     /// Constant parts of the signed text: the part before the time, and the part between time and body.
     const SIGNED: [&'static str; 2];
     /// Name of the field with the event's id in the JSON body.
@@ -43,7 +43,11 @@ pub trait SignsTime: fmt::Debug + Send + Sync + 'static {
 
 /// Returns the description of a scheme whose signatures cover the time and the body. It has what all such schemes
 /// share, and each provider adds its headers. `holds` describes the required value of the Secret.
-pub(super) const fn about(name: &'static str, summary: &'static str, holds: &'static str) -> About {
+pub(super) const fn describe_timed_scheme(
+    name: &'static str,
+    summary: &'static str,
+    holds: &'static str,
+) -> About {
     About {
         name,
         flag: name,

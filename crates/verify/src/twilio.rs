@@ -117,7 +117,7 @@ impl Scheme for Twilio {
     }
 
     fn sign(config: &TwilioAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
-        let request_base = outgoing.base();
+        let request_base = outgoing.origin();
         let base = config.public_url.as_deref().unwrap_or(&request_base);
         let target = outgoing.target();
         let form = if is_form(outgoing.content_type) {
@@ -169,9 +169,9 @@ fn base_urls(url: &str) -> Vec<String> {
 }
 
 fn is_form(content_type: &[u8]) -> bool {
-    let essence = content_type.split(|byte| *byte == b';').next();
-    let essence = essence.unwrap_or_default().trim_ascii();
-    essence.eq_ignore_ascii_case(b"application/x-www-form-urlencoded")
+    let media_type = content_type.split(|byte| *byte == b';').next();
+    let media_type = media_type.unwrap_or_default().trim_ascii();
+    media_type.eq_ignore_ascii_case(b"application/x-www-form-urlencoded")
 }
 
 /// Returns whether the query of the request's URL has the body's SHA-256 as `bodySHA256`.

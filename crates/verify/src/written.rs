@@ -6,7 +6,7 @@ use super::{Rejected, Rejection, decode_lower_hex, list, rejection::title_case, 
 
 /// Format in which a provider writes signatures into a header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Written {
+pub enum SignatureFormat {
     /// One signature in lower-case hexadecimal after this prefix, such as `sha256=`.
     Hex(&'static str),
     /// A list of signatures, one per valid secret. Each is in lower-case hexadecimal after this prefix.
@@ -15,7 +15,7 @@ pub enum Written {
     Base64,
 }
 
-impl Written {
+impl SignatureFormat {
     /// Reads the signatures from the value of the header `name`, which must have the format that `self` describes,
     /// such as hexadecimal digits after `sha256=`. There must be at least one.
     pub(super) fn read(self, name: &str, value: &[u8]) -> Result<Vec<[u8; 32]>, Rejection> {
@@ -61,3 +61,7 @@ impl Written {
         }
     }
 }
+
+/// Name of [`SignatureFormat`] in earlier releases.
+#[doc(hidden)]
+pub use SignatureFormat as Written;

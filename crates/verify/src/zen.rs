@@ -31,7 +31,7 @@ const TIME: &str = "x-zen-timestamp";
 /// Header with the signed id of each delivery.
 pub const NONCE: &str = "x-zen-nonce";
 /// Header that may have the event's id, which is the same in every delivery of the event. It isn't signed.
-const EVENT: &str = "x-idempotency-key";
+const EVENT_ID_HEADER: &str = "x-idempotency-key";
 const SIGNATURE: &str = "x-signature";
 
 /// Verifies requests of senders that users write themselves, for the entry `zen` of an Ingestor's `auth`. Contains
@@ -130,7 +130,7 @@ impl Scheme for Zen {
             return Err(Rejected::OtherTenant.into());
         }
         Ok(Accepted {
-            event_name: Some(EVENT),
+            event_name: Some(EVENT_ID_HEADER),
             ..Accepted::new(Self::ABOUT.name).with_signed_id(envelope.nonce)
         })
     }

@@ -24,7 +24,7 @@ const MAX_PART_BYTES: usize = 2 * 1024;
 #[derive(Clone)]
 pub struct Identity {
     holder: Holder,
-    life: u32,
+    rejoins: u32,
     bytes: Bytes,
 }
 
@@ -41,7 +41,7 @@ impl Identity {
         };
         Self {
             holder: holder.clone(),
-            life: 0,
+            rejoins: 0,
             bytes: wire.encode_to_vec().into(),
         }
     }
@@ -62,7 +62,7 @@ impl Identity {
         let wire = wire.map_err(|_wire| Malformed("an identity can't be read"))?;
         Ok(Self {
             holder: message::decode_holder(wire.holder)?,
-            life: wire.life,
+            rejoins: wire.life,
             bytes,
         })
     }
@@ -71,7 +71,7 @@ impl Identity {
     fn encode_minimal(&self) -> Bytes {
         let wire = proto::Identity {
             holder: Some(message::encode_holder(&self.holder)),
-            life: self.life,
+            life: self.rejoins,
             ..proto::Identity::default()
         };
         wire.encode_to_vec().into()
@@ -80,7 +80,7 @@ impl Identity {
 
 impl PartialEq for Identity {
     fn eq(&self, other: &Self) -> bool {
-        self.holder == other.holder && self.life == other.life
+        self.holder == other.holder && self.rejoins == other.rejoins
     }
 }
 
@@ -88,7 +88,7 @@ impl Eq for Identity {}
 
 impl fmt::Debug for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}~{}", self.holder, self.life)
+        write!(f, "{}~{}", self.holder, self.rejoins)
     }
 }
 
@@ -99,10 +99,10 @@ impl foca::Identity for Identity {
     /// its old identity from then on, so with a new one it comes back at once.
     fn renew(&self) -> Option<Self> {
         let mut wire = proto::Identity::decode(&*self.bytes).ok()?;
-        wire.life = self.life.checked_add(1)?;
+        wire.life = self.rejoins.checked_add(1)?;
         Some(Self {
             holder: self.holder.clone(),
-            life: wire.life,
+            rejoins: wire.life,
             bytes: wire.encode_to_vec().into(),
         })
     }
@@ -114,7 +114,7 @@ impl foca::Identity for Identity {
     /// Returns whether this gossip identity is newer than another one of the same pod: it is from a later process
     /// (incarnation), or the same process has rejoined the gossip more often.
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
-        let rank = |identity: &Self| (identity.holder.incarnation, identity.life);
+        let rank = |identity: &Self| (identity.holder.incarnation, identity.rejoins);
         rank(self) > rank(adversary)
     }
 }

@@ -63,7 +63,7 @@ impl ApiServer {
 
     /// Returns a token that is cancelled when the embedded API can't write its objects to disk any more; never for
     /// a cluster's API.
-    pub(super) fn broken(&self) -> CancellationToken {
+    pub(super) fn failure_token(&self) -> CancellationToken {
         let embedded = self.embedded.as_ref();
         embedded.map(embedded::Handle::broken).unwrap_or_default()
     }

@@ -45,7 +45,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Maximum number of messages about ended and restarted cores that may wait to be printed; further ones are
 /// dropped.
-const MAX_NOTICES: usize = 64;
+const MAX_EVENTS: usize = 64;
 
 /// A child process, as the ready file of `dev` lists it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -58,14 +58,14 @@ pub(super) struct ChildInfo {
 
 /// A change of a child process, which `dev` prints on the terminal.
 #[derive(Debug)]
-pub(super) enum Notice {
+pub(super) enum ChildEvent {
     /// A child process has ended, and will be started again.
     Died {
         pod: PodName,
         pid: u32,
-        how: ExitStatus,
+        status: ExitStatus,
         /// Time at which `dev` noticed that the child process had ended.
-        at: Instant,
+        noticed_at: Instant,
     },
     /// A child process has been started again after its end, and is ready to process events.
     Restarted {
@@ -79,7 +79,7 @@ pub(super) enum Notice {
 pub(super) struct Children {
     shared: Arc<Shared>,
     running_changes: Mutex<watch::Receiver<BTreeMap<u16, ChildInfo>>>,
-    notices: Mutex<mpsc::Receiver<Notice>>,
+    events: Mutex<mpsc::Receiver<ChildEvent>>,
     count: usize,
 }
 
@@ -91,7 +91,7 @@ struct Shared {
     running: watch::Sender<BTreeMap<u16, ChildInfo>>,
     /// Indices of the Pods that have been ready at least once.
     ready: watch::Sender<BTreeSet<u16>>,
-    notices: mpsc::Sender<Notice>,
+    events: mpsc::Sender<ChildEvent>,
     tasks: Tasks,
 }
 
@@ -120,13 +120,13 @@ impl Children {
         clock: Arc<dyn Clock>,
         flags_for: impl Fn(&PodName) -> Result<Vec<String>, Error>,
     ) -> Result<Self, Error> {
-        let (notices, notice_receiver) = mpsc::channel(MAX_NOTICES);
+        let (events, event_receiver) = mpsc::channel(MAX_EVENTS);
         let shared = Arc::new(Shared {
             program: std::env::current_exe()?,
             clock,
             running: watch::Sender::default(),
             ready: watch::Sender::default(),
-            notices,
+            events,
             tasks: Tasks::new(),
         });
         let mut pods = Vec::new();
@@ -159,13 +159,13 @@ impl Children {
         Ok(Self {
             running_changes: Mutex::new(shared.running.subscribe()),
             shared,
-            notices: Mutex::new(notice_receiver),
+            events: Mutex::new(event_receiver),
             count: count.into(),
         })
     }
 
     /// Waits until each child process has been ready once.
-    pub(super) async fn ready(&self) {
+    pub(super) async fn wait_until_ready(&self) {
         let mut ready = self.shared.ready.subscribe();
         // This can't fail: the sender is a field of this object.
         ready.wait_for(|ready| ready.len() >= self.count).await.ok();
@@ -184,16 +184,16 @@ impl Children {
     }
 
     /// Returns the next message about an ended or restarted child process.
-    pub(super) async fn notice(&self) -> Notice {
-        match self.notices.lock().await.recv().await {
-            Some(notice) => notice,
+    pub(super) async fn next_event(&self) -> ChildEvent {
+        match self.events.lock().await.recv().await {
+            Some(event) => event,
             None => std::future::pending().await,
         }
     }
 
     /// Waits until a task that supervises a child process has panicked, and returns the task's name.
-    pub(super) async fn broken(&self) -> &'static str {
-        self.shared.tasks.broken().await
+    pub(super) async fn wait_for_panic(&self) -> &'static str {
+        self.shared.tasks.wait_for_panic().await
     }
 
     /// Sends SIGTERM to all child processes, so that they finish their work. A process that has not ended within
@@ -232,15 +232,20 @@ impl Pod {
         running.send_modify(|running| drop(running.insert(self.index, info)));
         let exit = self.supervise(&mut child, pid).await;
         running.send_modify(|running| drop(running.remove(&self.index)));
-        if let Some(how) = exit {
-            let (pod, at) = (self.name.clone(), clock.instant());
-            self.notify(Notice::Died { pod, pid, how, at });
+        if let Some(status) = exit {
+            let (pod, noticed_at) = (self.name.clone(), clock.instant());
+            self.notify(ChildEvent::Died {
+                pod,
+                pid,
+                status,
+                noticed_at,
+            });
         }
     }
 
-    fn notify(&self, notice: Notice) {
+    fn notify(&self, event: ChildEvent) {
         // If the queue is full, the message is dropped: it is only a line for the terminal.
-        self.shared.notices.try_send(notice).ok();
+        self.shared.events.try_send(event).ok();
     }
 
     /// Starts the core's process, with its output appended to the Pod's log.
@@ -265,16 +270,16 @@ impl Pod {
     async fn supervise(&self, child: &mut Child, pid: u32) -> Option<ExitStatus> {
         let stop = self.shared.tasks.token();
         // The child exits when its standard input closes, and `wait` would close it. So the pipe is kept here.
-        let _input = child.stdin.take();
+        let _stdin = child.stdin.take();
         let mut is_starting = true;
         loop {
             tokio::select! {
                 ended = child.wait() => return ended.ok(),
                 () = stop.cancelled() => break,
                 () = tokio::time::sleep(POLL_INTERVAL), if is_starting => {
-                    if let Some(holder) = self.holder(pid) {
+                    if let Some(holder) = self.ready_holder(pid) {
                         is_starting = false;
-                        self.report_recovery(holder, pid);
+                        self.mark_ready(holder, pid);
                     }
                 }
             }
@@ -288,18 +293,18 @@ impl Pod {
     }
 
     /// Returns `pod#incarnation` of the core in the child process `pid`, once it has written its ready file.
-    fn holder(&self, pid: u32) -> Option<String> {
+    fn ready_holder(&self, pid: u32) -> Option<String> {
         let text = fs::read(self.dir.join("ready.json")).ok()?;
         let ready: Ready = serde_json::from_slice(&text).ok()?;
         (ready.pid == pid).then_some(ready.holder)
     }
 
     /// Marks the Pod as ready. After a restart it also queues a message for the terminal; the first start needs none.
-    fn report_recovery(&self, holder: String, pid: u32) {
+    fn mark_ready(&self, holder: String, pid: u32) {
         let ready = &self.shared.ready;
         let is_first_start = ready.send_if_modified(|ready| ready.insert(self.index));
         if !is_first_start {
-            self.notify(Notice::Restarted { holder, pid });
+            self.notify(ChildEvent::Restarted { holder, pid });
         }
     }
 }

@@ -6,7 +6,7 @@ use axum::Router;
 
 use super::{
     api::ApiServer,
-    children::{self, ChildInfo, Children, Notice},
+    children::{self, ChildEvent, ChildInfo, Children},
     takeover::Takeovers,
 };
 use crate::roles::{
@@ -46,7 +46,7 @@ pub(super) struct ChildCores {
 struct TakeoverMessages {
     takeovers: Takeovers,
     map: MapWatch,
-    fleet: Arc<page::Fleet>,
+    web_page: Arc<page::Fleet>,
     lines: VecDeque<String>,
 }
 
@@ -114,7 +114,7 @@ impl Cores {
         let messages = TakeoverMessages {
             takeovers: Takeovers::default(),
             map,
-            fleet: Arc::clone(&ingress.fleet),
+            web_page: Arc::clone(&ingress.fleet_view),
             lines: VecDeque::new(),
         };
         Ok(Self::Children(Box::new(ChildCores {
@@ -135,10 +135,10 @@ impl Cores {
     }
 
     /// Waits until each core has been ready once.
-    pub(super) async fn ready(&self) {
+    pub(super) async fn wait_until_ready(&self) {
         // An in-process core needs no wait here: the caller also waits for this process's readiness gates.
         if let Self::Children(cores) = self {
-            cores.children.ready().await;
+            cores.children.wait_until_ready().await;
             cores.gate.open();
         }
     }
@@ -169,10 +169,10 @@ impl Cores {
 
     /// Waits until `dev` can't run its cores any more, for example because a background task has panicked, and
     /// returns why.
-    pub(super) async fn broken(&self) -> Error {
+    pub(super) async fn wait_for_failure(&self) -> Error {
         match self {
-            Self::InProcess(replica) => replica.broken().await,
-            Self::Children(cores) => Error::Panicked(cores.children.broken().await),
+            Self::InProcess(replica) => replica.wait_for_failure().await,
+            Self::Children(cores) => Error::Panicked(cores.children.wait_for_panic().await),
         }
     }
 
@@ -208,17 +208,17 @@ impl ChildCores {
             }
 
             tokio::select! {
-                notice = self.children.notice() => return match notice {
-                    Notice::Died { pod, pid, how, at } => {
-                        messages.takeovers.record_death(&pod, at);
-                        format!("{pod} (pid {pid}) ended: {how}")
+                event = self.children.next_event() => return match event {
+                    ChildEvent::Died { pod, pid, status, noticed_at } => {
+                        messages.takeovers.record_death(&pod, noticed_at);
+                        format!("{pod} (pid {pid}) ended: {status}")
                     }
-                    Notice::Restarted { holder, pid } => format!("{holder} (pid {pid}) works"),
+                    ChildEvent::Restarted { holder, pid } => format!("{holder} (pid {pid}) works"),
                 },
                 Ok(()) = messages.map.changed() => {
                     let Some(map) = messages.map.borrow_and_update().clone() else { continue };
                     for takeover in messages.takeovers.observe_map(&map, self.clock.instant()) {
-                        messages.fleet.tell(self.clock.now(), takeover.to_string());
+                        messages.web_page.add_takeover(self.clock.now(), takeover.to_string());
                         messages.lines.push_back(takeover.to_string());
                     }
                 }

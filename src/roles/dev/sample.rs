@@ -74,19 +74,19 @@ pub(in crate::roles) async fn install_crds(client: &Client) -> Result<(), Error>
     let crds: Api<CustomResourceDefinition> = Api::all(client.clone());
     for mut crd in api::crds() {
         let name = crd.name_any();
-        let install = |source| Error::Install {
+        let install_error = |source| Error::Install {
             name: name.clone(),
             source,
         };
         let params = PostParams::default();
-        let written = match crds.get_opt(&name).await.map_err(install)? {
+        let written = match crds.get_opt(&name).await.map_err(install_error)? {
             None => crds.create(&params, &crd).await,
             Some(existing) => {
                 crd.metadata.resource_version = existing.metadata.resource_version;
                 crds.replace(&name, &params, &crd).await
             }
         };
-        written.map_err(install)?;
+        written.map_err(install_error)?;
         let established = await_condition(crds.clone(), &name, is_crd_established());
         let Ok(Ok(_)) = tokio::time::timeout(ESTABLISH_WITHIN, established).await else {
             return Err(Error::NotEstablished { name });
@@ -114,10 +114,10 @@ pub(super) async fn require_crds(client: &Client) -> Result<(), Error> {
 const PROGRESS: &str = "zen.io/dev-sample";
 /// Value of the annotation [`PROGRESS`] while sample objects may be missing, because the process that creates them
 /// may have been interrupted.
-const BEGUN: &str = "begun";
+const IN_PROGRESS: &str = "begun";
 /// Value of the annotation [`PROGRESS`] once every sample object has been created. If one is missing later, a user
 /// has deleted it, and it isn't created again.
-const MADE: &str = "made";
+const COMPLETE: &str = "made";
 
 /// Annotation on the sample's Secret: the digest of the value that `dev` has generated. If it doesn't match, a user
 /// has put another value there.
@@ -149,12 +149,12 @@ async fn create_sample(client: &Client, chat_url: &str) -> Result<Option<String>
     let ingestors: Api<Ingestor> = Api::namespaced(client.clone(), NAMESPACE);
     let destinations: Api<Destination> = Api::namespaced(client.clone(), NAMESPACE);
     match namespace.annotations().get(PROGRESS).map(String::as_str) {
-        Some(MADE) => {}
-        Some(BEGUN) => {
+        Some(COMPLETE) => {}
+        Some(IN_PROGRESS) => {
             create_if_missing(&secrets, SECRET, new_secret()).await?;
             create_if_missing(&ingestors, NAME, new_ingestor()?).await?;
             create_if_missing(&destinations, CHAT, new_destination()?).await?;
-            let patch = json!({ "metadata": { "annotations": { PROGRESS: MADE } } });
+            let patch = json!({ "metadata": { "annotations": { PROGRESS: COMPLETE } } });
             namespaces
                 .patch(NAMESPACE, &PatchParams::default(), &Patch::Merge(patch))
                 .await
@@ -168,10 +168,10 @@ async fn create_sample(client: &Client, chat_url: &str) -> Result<Option<String>
     let Some(stored) = stored.map_err(sample_error("read the Ingestor", NAME))? else {
         return Ok(None);
     };
-    let newest = new_ingestor()?;
-    if is_unchanged_older_sample(&stored, &newest) {
+    let sample = new_ingestor()?;
+    if is_unchanged_older_sample(&stored, &sample) {
         let annotations = json!({ LAST_APPLIED: last_applied()? });
-        let patch = json!({ "metadata": { "annotations": annotations }, "spec": { "source": newest.spec.source } });
+        let patch = json!({ "metadata": { "annotations": annotations }, "spec": { "source": sample.spec.source } });
         ingestors
             .patch(NAME, &PatchParams::default(), &Patch::Merge(patch))
             .await
@@ -237,7 +237,7 @@ fn sample_error(attempt: &'static str, object: &str) -> impl FnOnce(kube::Error)
 fn new_namespace() -> Namespace {
     let mut namespace: Namespace = named(NAMESPACE);
     let annotations = namespace.annotations_mut();
-    annotations.insert(PROGRESS.to_owned(), BEGUN.to_owned());
+    annotations.insert(PROGRESS.to_owned(), IN_PROGRESS.to_owned());
     // Users apply example files that contain this Namespace too. With an empty last-applied configuration,
     // `kubectl apply` removes none of its fields.
     annotations.insert(LAST_APPLIED.to_owned(), "{}\n".to_owned());

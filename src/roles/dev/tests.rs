@@ -30,15 +30,18 @@ async fn panic_or_stopped_engine_ends_process() {
     let running = Box::pin(running(dir.path())).await;
     tokio::select! {
         biased;
-        broken = running.broken() => panic!("{broken}"),
+        broken = running.wait_for_failure() => panic!("{broken}"),
         () = running.base.wait_until_ready() => {}
     }
     running.cores.stop(Duration::from_secs(60)).await;
-    assert!(matches!(running.broken().await, Error::EngineStopped));
+    assert!(matches!(
+        running.wait_for_failure().await,
+        Error::EngineStopped
+    ));
     let tasks = &running.base.tasks;
     tasks.spawn("planted", async { panic!("planted") });
-    assert_eq!(tasks.broken().await, "planted");
-    let Error::Panicked(task) = running.broken().await else {
+    assert_eq!(tasks.wait_for_panic().await, "planted");
+    let Error::Panicked(task) = running.wait_for_failure().await else {
         panic!("a panic is told before what follows from it");
     };
     assert_eq!(task, "planted");
@@ -51,7 +54,10 @@ async fn failed_api_log_ends_process() {
     let running = Box::pin(running(dir.path())).await;
     running.base.wait_until_ready().await;
     running.api.embedded.as_ref().unwrap().broken().cancel();
-    assert!(matches!(running.broken().await, Error::ApiFailed(_)));
+    assert!(matches!(
+        running.wait_for_failure().await,
+        Error::ApiFailed(_)
+    ));
     let waiting = running.base.readiness.waiting();
     assert!(waiting.iter().any(|(gate, _)| *gate == "api"));
     cancel_tasks(&running);

@@ -41,7 +41,7 @@ base::with_names! {
 
 /// Result of comparing a received `ShardMap` with the current one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum MapNews {
+pub(super) enum MapUpdate {
     /// The map is accepted, and is the current one from then on.
     Newer(Arc<ShardMapSpec>),
     Same,
@@ -58,7 +58,7 @@ impl Follower {
     /// Accepts a `ShardMap` from the watch if it is valid, and either has a higher version or a new UID. A new UID
     /// means that the object was recreated. The old UID is then refused, because a lagging API server may show it
     /// again.
-    pub(super) fn observe(&mut self, stored: Stored) -> MapNews {
+    pub(super) fn observe(&mut self, stored: Stored) -> MapUpdate {
         let map = match stored.record {
             Record::Map(map) => map,
             Record::Malformed(why) => return self.refuse(MapRejection::Unreadable, why),
@@ -78,7 +78,7 @@ impl Follower {
             Some((uid, newest)) if *uid == stored.uid => {
                 if *newest == map {
                     self.last_rejection = None;
-                    return MapNews::Same;
+                    return MapUpdate::Same;
                 }
                 if map.version <= newest.version {
                     let (shown, newest) = (map.version, newest.version);
@@ -96,13 +96,13 @@ impl Follower {
         }
         self.last_rejection = None;
         self.newest = Some((stored.uid, Arc::clone(&map)));
-        MapNews::Newer(map)
+        MapUpdate::Newer(map)
     }
 
     /// Records a rejection. `is_first` is false if the previous map was refused for the same reason.
-    fn refuse(&mut self, why: MapRejection, message: Arc<str>) -> MapNews {
+    fn refuse(&mut self, why: MapRejection, message: Arc<str>) -> MapUpdate {
         let is_first = self.last_rejection.replace(why) != Some(why);
-        MapNews::Refused {
+        MapUpdate::Refused {
             why,
             message,
             is_first,
@@ -125,13 +125,13 @@ mod tests {
         .unwrap()
     }
 
-    fn accepted(version: u64) -> MapNews {
-        MapNews::Newer(Arc::new(map(version)))
+    fn accepted(version: u64) -> MapUpdate {
+        MapUpdate::Newer(Arc::new(map(version)))
     }
 
     #[track_caller]
-    fn assert_refused(news: MapNews, reason: MapRejection, is_logged: bool) {
-        let MapNews::Refused { why, is_first, .. } = news else {
+    fn assert_refused(news: MapUpdate, reason: MapRejection, is_logged: bool) {
+        let MapUpdate::Refused { why, is_first, .. } = news else {
             panic!("{news:?}");
         };
         assert_eq!((why, is_first), (reason, is_logged));
@@ -151,7 +151,7 @@ mod tests {
         let mut observe =
             |map: ShardMapSpec| follower.observe(stored("a", Record::Map(Arc::new(map))));
         assert_eq!(observe(map(5)), accepted(5));
-        assert_eq!(observe(map(5)), MapNews::Same);
+        assert_eq!(observe(map(5)), MapUpdate::Same);
         let mut other = map(5);
         other.leader = "core-1#1".parse().unwrap();
         assert_refused(observe(other), Older, true);

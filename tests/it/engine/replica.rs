@@ -33,7 +33,7 @@ impl Replica {
     }
 
     pub(super) fn became(&self, name: &str) {
-        self.engine.became(Some(Holder(name.into())));
+        self.engine.set_holder(Some(Holder(name.into())));
     }
 
     pub(super) fn own_all(&self, epoch: u64) {

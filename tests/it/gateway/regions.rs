@@ -398,10 +398,10 @@ async fn different_lists_hand_over_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn drained_region_hands_over() {
     let (_topology, [eu, us]) = pair(&["eu", "us"], 1).await;
-    eu.regions.stands(drained());
+    eu.regions.set_availability(drained());
     assert_eq!(eu.deliver("d-1", BODY).await.status, 202);
     assert_eq!((eu.stored(), us.stored()), (0, 1));
-    us.regions.stands(drained());
+    us.regions.set_availability(drained());
     eu.until_others_up(0).await;
     assert_eq!(eu.deliver("d-2", BODY).await.status, 202);
     assert_eq!((eu.stored(), us.stored()), (1, 1));
@@ -439,7 +439,7 @@ async fn replaced_ca_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn drain_keeps_two_copies() {
     let (_topology, [eu, us]) = pair(&["eu", "us"], 2).await;
-    eu.regions.stands(drained());
+    eu.regions.set_availability(drained());
     us.until_others_up(0).await;
     for (n, region) in (1..).zip([&us, &eu]) {
         let answer = region.deliver(&format!("d-{n}"), BODY).await;

@@ -224,7 +224,7 @@ impl World {
         );
         let engine = engine.unwrap();
         engine.gate(true);
-        engine.became(Some(Holder(format!("core-{epoch}#1").into())));
+        engine.set_holder(Some(Holder(format!("core-{epoch}#1").into())));
         engine.own(&[(Bucket::of(&team.uid), Epoch(epoch))]);
         Core(tasks)
     }

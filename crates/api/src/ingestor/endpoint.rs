@@ -38,7 +38,7 @@ impl Endpoint {
     /// Returns the state of an Ingestor's webhook endpoint; `None` if the Ingestor has no endpoint or is disabled.
     #[must_use]
     pub fn of(ingestor: &Ingestor) -> Option<Self> {
-        if !ingestor.spec.enabled || ingestor.spec.source.inside().is_some() {
+        if !ingestor.spec.enabled || ingestor.spec.source.in_cluster().is_some() {
             return None;
         }
         let status = ingestor.status.as_ref();
@@ -60,8 +60,11 @@ fn endpoint_state(status: &IngestorStatus) -> State {
     };
     let ready = find(ConditionType::Ready);
     let degraded = find(ConditionType::Degraded);
-    let full = degraded.filter(|degraded| degraded.reason == Reason::BacklogFull.as_str());
-    match ready.filter(|ready| ready.status == "False").or(full) {
+    let backlog_full = degraded.filter(|degraded| degraded.reason == Reason::BacklogFull.as_str());
+    match ready
+        .filter(|ready| ready.status == "False")
+        .or(backlog_full)
+    {
         Some(cause) => State::Closed {
             reason: cause.reason.clone(),
             message: cause.message.clone(),
@@ -74,12 +77,14 @@ fn endpoint_state(status: &IngestorStatus) -> State {
 /// Returns the webhook endpoints that refuse all events and need attention. If any endpoint accepts events, a
 /// refusing one that has never accepted an event is left out: perhaps its setup isn't finished.
 #[must_use]
-pub fn shut_out(mut all: Vec<Endpoint>) -> Vec<Endpoint> {
-    let is_any_open = all.iter().any(|endpoint| endpoint.state == State::Open);
-    all.retain(|endpoint| {
+pub fn refusing_endpoints(mut endpoints: Vec<Endpoint>) -> Vec<Endpoint> {
+    let is_any_open = endpoints
+        .iter()
+        .any(|endpoint| endpoint.state == State::Open);
+    endpoints.retain(|endpoint| {
         matches!(endpoint.state, State::Closed { .. }) && (endpoint.has_accepted || !is_any_open)
     });
-    all
+    endpoints
 }
 
 #[cfg(test)]
@@ -117,7 +122,7 @@ mod tests {
         let pending = endpoint("pending", 1, ("Unknown", "Pending"), "AsExpected");
         let closed = vec![full, shut, new, pending];
         let all = [vec![open], closed.clone()].concat();
-        assert_eq!(names(&shut_out(all)), ["full", "shut"]);
-        assert_eq!(names(&shut_out(closed)), ["full", "shut", "new"]);
+        assert_eq!(names(&refusing_endpoints(all)), ["full", "shut"]);
+        assert_eq!(names(&refusing_endpoints(closed)), ["full", "shut", "new"]);
     }
 }

@@ -44,7 +44,7 @@ pub struct Follower {
 impl Follower {
     /// Returns the progress of an Ingestor that follows objects or logs; `None` if it has a webhook, or is disabled.
     fn for_ingestor(ingestor: &Ingestor) -> Option<Self> {
-        ingestor.spec.source.inside()?;
+        ingestor.spec.source.in_cluster()?;
         if !ingestor.spec.enabled {
             return None;
         }
@@ -82,16 +82,16 @@ impl Follower {
 #[must_use]
 pub fn followers<'a>(ingestors: impl IntoIterator<Item = &'a Ingestor>) -> Followers {
     let all = ingestors.into_iter().filter_map(Follower::for_ingestor);
-    let mut first: Vec<Follower> = all.collect();
-    first.sort_by_cached_key(Follower::urgency_key);
-    let count = first.len();
+    let mut ranked: Vec<Follower> = all.collect();
+    ranked.sort_by_cached_key(Follower::urgency_key);
+    let count = ranked.len();
     let is_behind = |follower: &&Follower| follower.behind_since.is_some();
-    let behind = first.iter().filter(is_behind).count();
-    first.truncate(MAX_LISTED);
+    let behind = ranked.iter().filter(is_behind).count();
+    ranked.truncate(MAX_LISTED);
     Followers {
         count,
         behind,
-        first,
+        first: ranked,
     }
 }
 

@@ -8,7 +8,7 @@ use super::{Informer, Logs, Source};
 /// Objects or logs of the cluster that an Ingestor follows. A core reads them.
 #[derive(Serialize, Clone, Copy, Debug)]
 #[serde(untagged)]
-pub enum Inside<'a> {
+pub enum ClusterSource<'a> {
     /// The Ingestor follows objects of the cluster.
     Objects(&'a Informer),
     /// The Ingestor follows the log lines of Pods.
@@ -38,13 +38,13 @@ pub struct Watched<'a> {
 impl Source {
     /// Returns the objects or logs of the cluster that the Ingestor follows; `None` if it has a webhook.
     #[must_use]
-    pub fn inside(&self) -> Option<Inside<'_>> {
-        let objects = self.informer.as_ref().map(Inside::Objects);
-        objects.or_else(|| self.logs.as_ref().map(Inside::Lines))
+    pub fn in_cluster(&self) -> Option<ClusterSource<'_>> {
+        let objects = self.informer.as_ref().map(ClusterSource::Objects);
+        objects.or_else(|| self.logs.as_ref().map(ClusterSource::Lines))
     }
 }
 
-impl<'a> Inside<'a> {
+impl<'a> ClusterSource<'a> {
     /// Returns the objects that a core lists and watches for the Ingestor. For logs, they are the Pods.
     #[must_use]
     pub fn watched(self) -> Watched<'a> {
@@ -112,5 +112,13 @@ impl<'a> Inside<'a> {
                 "what comes from inside the cluster has no header {name}"
             )),
         }
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Source {
+    pub fn inside(&self) -> Option<ClusterSource<'_>> {
+        self.in_cluster()
     }
 }

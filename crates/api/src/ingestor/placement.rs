@@ -43,7 +43,15 @@ const fn default_copies() -> u32 {
 impl Placement {
     /// Returns whether the region named `region` may store the Ingestor's events.
     #[must_use]
-    pub fn names(&self, region: &str) -> bool {
+    pub fn allows_region(&self, region: &str) -> bool {
         self.regions.is_empty() || self.regions.iter().any(|name| name == region)
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Placement {
+    pub fn names(&self, region: &str) -> bool {
+        self.allows_region(region)
     }
 }

@@ -51,12 +51,12 @@ fn make_dir_with(dir: &Path, mut sync: impl FnMut(&Path) -> io::Result<()>) -> i
         };
         ancestor = parent;
     }
-    for level in missing.iter().rev() {
-        match fs::DirBuilder::new().mode(0o700).create(level) {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists && level.is_dir() => {}
+    for missing_dir in missing.iter().rev() {
+        match fs::DirBuilder::new().mode(0o700).create(missing_dir) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists && missing_dir.is_dir() => {}
             result => result?,
         }
-        sync(parent_of(level))?;
+        sync(parent_of(missing_dir))?;
     }
     if missing.is_empty() {
         // The process that made the folder may have crashed before syncing its entry.

@@ -38,20 +38,20 @@ pub struct Faults {
 /// A disk in memory that simulates faults and power cuts. Clones share the disk.
 #[derive(Clone, Debug)]
 pub struct SimDisk {
-    sim: Arc<Mutex<Sim>>,
+    sim: Arc<Mutex<SimState>>,
 }
 
 #[derive(Clone, Debug)]
-struct Sim {
-    random: Seeded,
+struct SimState {
+    rng: Seeded,
     faults: Faults,
     operations: u64,
     /// Number of simulated power cuts so far. A file handle that was opened before the last one fails.
     power_cuts: u64,
     /// Number of the file behind each name, as the process sees it.
-    names: BTreeMap<String, u64>,
-    durable_names: BTreeMap<String, u64>,
-    unsynced_names: Vec<DirChange>,
+    file_ids: BTreeMap<String, u64>,
+    durable_file_ids: BTreeMap<String, u64>,
+    unsynced_dir_changes: Vec<DirChange>,
     files: BTreeMap<u64, File>,
     next_file: u64,
 }
@@ -65,13 +65,13 @@ enum DirChange {
 }
 
 impl DirChange {
-    fn apply(self, to: &mut BTreeMap<String, u64>) {
+    fn apply(self, target: &mut BTreeMap<String, u64>) {
         match self {
-            Self::Created(name, file) => drop(to.insert(name, file)),
-            Self::Removed(name) => drop(to.remove(&name)),
+            Self::Created(name, file) => drop(target.insert(name, file)),
+            Self::Removed(name) => drop(target.remove(&name)),
             Self::Renamed(from, name, file) => {
-                to.remove(&from);
-                to.insert(name, file);
+                target.remove(&from);
+                target.insert(name, file);
             }
         }
     }
@@ -101,23 +101,23 @@ fn overwrite(content: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
 
 impl File {
     /// Shows a change to readers at once. The change becomes durable with the next sync.
-    fn change(&mut self, change: PendingWrite) {
+    fn record_change(&mut self, change: PendingWrite) {
         change.apply(&mut self.visible);
         self.unsynced.push(change);
     }
 }
 
 impl PendingWrite {
-    fn apply(&self, to: &mut Vec<u8>) {
+    fn apply(&self, target: &mut Vec<u8>) {
         match self {
-            Self::Write { offset, bytes } => overwrite(to, *offset, bytes),
-            Self::Truncate { len } => to.resize(*len, 0),
+            Self::Write { offset, bytes } => overwrite(target, *offset, bytes),
+            Self::Truncate { len } => target.resize(*len, 0),
         }
     }
 
     /// Applies this unsynced change as a power cut would: wholly, not at all, or only in some sectors.
-    fn apply_partly(&self, random: &mut Seeded, content: &mut Vec<u8>) {
-        match (self, random.below(4)) {
+    fn apply_partly(&self, rng: &mut Seeded, content: &mut Vec<u8>) {
+        match (self, rng.below(4)) {
             (_, 0) => {}
             (Self::Write { offset, bytes }, 1 | 2) => {
                 let mut start = *offset;
@@ -125,7 +125,7 @@ impl PendingWrite {
                 while start < end {
                     let sector_end = ((start / SECTOR + 1) * SECTOR).min(end);
                     let sector = bytes.get(start - offset..sector_end - offset);
-                    if random.chance(60) {
+                    if rng.chance(60) {
                         overwrite(content, start, sector.unwrap_or_default());
                     }
                     start = sector_end;
@@ -141,14 +141,14 @@ impl SimDisk {
     /// unsynced data survives a power cut.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        let sim = Sim {
-            random: Seeded::new(seed),
+        let sim = SimState {
+            rng: Seeded::new(seed),
             faults: Faults::default(),
             operations: 0,
             power_cuts: 0,
-            names: BTreeMap::new(),
-            durable_names: BTreeMap::new(),
-            unsynced_names: Vec::new(),
+            file_ids: BTreeMap::new(),
+            durable_file_ids: BTreeMap::new(),
+            unsynced_dir_changes: Vec::new(),
             files: BTreeMap::new(),
             next_file: 0,
         };
@@ -186,31 +186,35 @@ impl SimDisk {
         sim.power_cuts += 1;
         sim.faults = Faults::default();
         sim.operations = 0;
-        let mut names = sim.durable_names.clone();
-        for entry in std::mem::take(&mut sim.unsynced_names) {
-            if sim.random.chance(50) {
-                entry.apply(&mut names);
+        let mut names = sim.durable_file_ids.clone();
+        for dir_change in std::mem::take(&mut sim.unsynced_dir_changes) {
+            if sim.rng.chance(50) {
+                dir_change.apply(&mut names);
             }
         }
         for file in sim.files.values_mut() {
             let mut survived = std::mem::take(&mut file.durable);
             for change in std::mem::take(&mut file.unsynced) {
-                change.apply_partly(&mut sim.random, &mut survived);
+                change.apply_partly(&mut sim.rng, &mut survived);
             }
             file.visible.clone_from(&survived);
             file.durable = survived;
         }
         sim.files
             .retain(|file, _| names.values().any(|named| named == file));
-        sim.durable_names.clone_from(&names);
-        sim.names = names;
+        sim.durable_file_ids.clone_from(&names);
+        sim.file_ids = names;
     }
 
     /// Flips one bit of the byte at `offset`, durably. Returns false if the file has no such byte.
     pub fn damage(&self, name: &str, offset: usize) -> bool {
         let mut guard = self.sim.lock();
         let sim = &mut *guard;
-        let Some(file) = sim.names.get(name).and_then(|file| sim.files.get_mut(file)) else {
+        let Some(file) = sim
+            .file_ids
+            .get(name)
+            .and_then(|file| sim.files.get_mut(file))
+        else {
             return false;
         };
         let mut is_damaged = false;
@@ -228,7 +232,7 @@ impl SimDisk {
     pub fn files(&self) -> Vec<(String, usize)> {
         let sim = self.sim.lock();
         let len = |file| sim.files.get(file).map(|file| file.visible.len());
-        let files = sim.names.iter();
+        let files = sim.file_ids.iter();
         let files = files.filter_map(|(name, file)| Some((name.clone(), len(file)?)));
         files.collect()
     }
@@ -237,7 +241,7 @@ impl SimDisk {
     #[must_use]
     pub fn contents(&self, name: &str) -> Vec<u8> {
         let sim = self.sim.lock();
-        let file = sim.names.get(name).and_then(|file| sim.files.get(file));
+        let file = sim.file_ids.get(name).and_then(|file| sim.files.get(file));
         file.map(|file| file.visible.clone()).unwrap_or_default()
     }
 }
@@ -246,7 +250,7 @@ fn simulated_error(what: &str) -> io::Error {
     io::Error::other(format!("simulated: {what}"))
 }
 
-impl Sim {
+impl SimState {
     fn is_down(&self) -> bool {
         let limit = self.faults.crash_after;
         limit.is_some_and(|limit| self.operations >= limit)
@@ -267,10 +271,10 @@ impl Sim {
 
     fn used_bytes(&self) -> u64 {
         let bytes = |file: &u64| self.files.get(file).map_or(0, |file| file.visible.len());
-        u64::try_from(self.names.values().map(bytes).sum::<usize>()).unwrap_or(u64::MAX)
+        u64::try_from(self.file_ids.values().map(bytes).sum::<usize>()).unwrap_or(u64::MAX)
     }
 
-    fn check_room(&self, more_bytes: u64) -> io::Result<()> {
+    fn check_capacity(&self, more_bytes: u64) -> io::Result<()> {
         match self.faults.capacity {
             Some(capacity) if self.used_bytes() + more_bytes > capacity => {
                 Err(io::ErrorKind::StorageFull.into())
@@ -288,20 +292,20 @@ impl Disk for SimDisk {
     fn list(&self) -> io::Result<Vec<String>> {
         let mut sim = self.sim.lock();
         sim.begin_operation()?;
-        Ok(sim.names.keys().cloned().collect())
+        Ok(sim.file_ids.keys().cloned().collect())
     }
 
     fn create(&self, name: &str, allocate: u64) -> io::Result<Arc<dyn DiskFile>> {
         let mut sim = self.sim.lock();
         sim.begin_operation()?;
-        if sim.names.contains_key(name) {
+        if sim.file_ids.contains_key(name) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
         let percent = sim.faults.create;
-        if sim.random.chance(percent) {
+        if sim.rng.chance(percent) {
             return Err(simulated_error("create"));
         }
-        sim.check_room(allocate)?;
+        sim.check_capacity(allocate)?;
         let id = sim.next_file;
         sim.next_file += 1;
         let file = File {
@@ -310,9 +314,9 @@ impl Disk for SimDisk {
             unsynced: Vec::new(),
         };
         sim.files.insert(id, file);
-        sim.names.insert(name.to_owned(), id);
+        sim.file_ids.insert(name.to_owned(), id);
         let created = DirChange::Created(name.to_owned(), id);
-        sim.unsynced_names.push(created);
+        sim.unsynced_dir_changes.push(created);
         Ok(Arc::new(SimFile {
             disk: self.clone(),
             id,
@@ -323,7 +327,7 @@ impl Disk for SimDisk {
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let mut sim = self.sim.lock();
         sim.begin_operation()?;
-        let id = *sim.names.get(name).ok_or(io::ErrorKind::NotFound)?;
+        let id = *sim.file_ids.get(name).ok_or(io::ErrorKind::NotFound)?;
         Ok(Arc::new(SimFile {
             disk: self.clone(),
             id,
@@ -335,18 +339,19 @@ impl Disk for SimDisk {
         let mut guard = self.sim.lock();
         let sim = &mut *guard;
         sim.begin_operation()?;
-        let id = sim.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
-        sim.names.insert(name.to_owned(), id);
+        let id = sim.file_ids.remove(from).ok_or(io::ErrorKind::NotFound)?;
+        sim.file_ids.insert(name.to_owned(), id);
         let renamed = DirChange::Renamed(from.to_owned(), name.to_owned(), id);
-        sim.unsynced_names.push(renamed);
+        sim.unsynced_dir_changes.push(renamed);
         Ok(())
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
         let mut sim = self.sim.lock();
         sim.begin_operation()?;
-        sim.names.remove(name).ok_or(io::ErrorKind::NotFound)?;
-        sim.unsynced_names.push(DirChange::Removed(name.to_owned()));
+        sim.file_ids.remove(name).ok_or(io::ErrorKind::NotFound)?;
+        sim.unsynced_dir_changes
+            .push(DirChange::Removed(name.to_owned()));
         Ok(())
     }
 
@@ -354,14 +359,14 @@ impl Disk for SimDisk {
         let mut guard = self.sim.lock();
         let sim = &mut *guard;
         sim.begin_operation()?;
-        let fails = sim.random.chance(sim.faults.sync);
+        let fails = sim.rng.chance(sim.faults.sync);
         let durable_count = if fails {
-            sim.random.index(sim.unsynced_names.len() + 1)
+            sim.rng.index(sim.unsynced_dir_changes.len() + 1)
         } else {
-            sim.unsynced_names.len()
+            sim.unsynced_dir_changes.len()
         };
-        for change in sim.unsynced_names.drain(..durable_count) {
-            change.apply(&mut sim.durable_names);
+        for change in sim.unsynced_dir_changes.drain(..durable_count) {
+            change.apply(&mut sim.durable_file_ids);
         }
         if fails {
             return Err(simulated_error("sync of the directory"));
@@ -379,7 +384,10 @@ struct SimFile {
 
 impl SimFile {
     /// Runs one disk operation with this file's id. Fails if the power is off, or was cut since the file was opened.
-    fn operate<T>(&self, work: impl FnOnce(&mut Sim, u64) -> io::Result<T>) -> io::Result<T> {
+    fn run_operation<T>(
+        &self,
+        work: impl FnOnce(&mut SimState, u64) -> io::Result<T>,
+    ) -> io::Result<T> {
         let mut sim = self.disk.sim.lock();
         if sim.power_cuts != self.power_cuts_at_open {
             return Err(simulated_error("a handle from before the crash"));
@@ -391,31 +399,31 @@ impl SimFile {
 
 impl DiskFile for SimFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.operate(|sim, id| {
+        self.run_operation(|sim, id| {
             let len = u64::try_from(sim.file(id)?.visible.len()).unwrap_or(u64::MAX);
             let end = offset + u64::try_from(bytes.len()).unwrap_or(u64::MAX);
             let percent = sim.faults.write;
-            let result = if sim.random.chance(percent) {
+            let result = if sim.rng.chance(percent) {
                 Err(simulated_error("write"))
             } else {
-                sim.check_room(end.saturating_sub(len))
+                sim.check_capacity(end.saturating_sub(len))
             };
             let written = if result.is_ok() {
                 bytes.len()
             } else {
-                sim.random.index(bytes.len())
+                sim.rng.index(bytes.len())
             };
             let change = PendingWrite::Write {
                 offset: to_usize(offset),
                 bytes: bytes.get(..written).unwrap_or_default().to_vec(),
             };
-            sim.file(id)?.change(change);
+            sim.file(id)?.record_change(change);
             result
         })
     }
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
-        self.operate(|sim, id| {
+        self.run_operation(|sim, id| {
             if let Some(reads) = &mut sim.faults.reads {
                 *reads = reads
                     .checked_sub(1)
@@ -437,19 +445,19 @@ impl DiskFile for SimFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.operate(|sim, id| {
+        self.run_operation(|sim, id| {
             let percent = sim.faults.sync;
-            let fails = sim.random.chance(percent);
-            let mut random = sim.random.clone();
+            let fails = sim.rng.chance(percent);
+            let mut rng = sim.rng.clone();
             let file = sim.file(id)?;
             for change in std::mem::take(&mut file.unsynced) {
                 if fails {
-                    change.apply_partly(&mut random, &mut file.durable);
+                    change.apply_partly(&mut rng, &mut file.durable);
                 } else {
                     change.apply(&mut file.durable);
                 }
             }
-            sim.random = random;
+            sim.rng = rng;
             if fails {
                 Err(simulated_error("sync"))
             } else {
@@ -459,14 +467,16 @@ impl DiskFile for SimFile {
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
-        self.operate(|sim, id| {
+        self.run_operation(|sim, id| {
             let len = to_usize(len);
-            sim.file(id)?.change(PendingWrite::Truncate { len });
+            sim.file(id)?.record_change(PendingWrite::Truncate { len });
             Ok(())
         })
     }
 
     fn len(&self) -> io::Result<u64> {
-        self.operate(|sim, id| Ok(u64::try_from(sim.file(id)?.visible.len()).unwrap_or(u64::MAX)))
+        self.run_operation(|sim, id| {
+            Ok(u64::try_from(sim.file(id)?.visible.len()).unwrap_or(u64::MAX))
+        })
     }
 }

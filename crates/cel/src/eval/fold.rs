@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Evaluator, Outcome, map_key};
+use super::{EvalResult, Evaluator, to_map_key};
 use crate::{
     budget::Fault,
     pattern::Pattern,
@@ -14,11 +14,11 @@ use crate::{
 
 impl Evaluator<'_> {
     /// Evaluates `operand.optMap(x, body)`, or `optFlatMap` if `flat`. `body` runs only if the optional has a value.
-    pub(super) fn opt_map(&mut self, operand: &Node, body: &Node, flat: bool) -> Outcome {
+    pub(super) fn eval_opt_map(&mut self, operand: &Node, body: &Node, flat: bool) -> EvalResult {
         let inner = match self.eval(operand)? {
             Value::Optional(inner) => inner,
             other => {
-                return Fault::new(format!(
+                return Fault::err(format!(
                     "optMap needs an optional value, and {operand} is a {}",
                     other.type_name()
                 ));
@@ -34,7 +34,7 @@ impl Evaluator<'_> {
         match (flat, result) {
             (false, result) => Ok(Value::Optional(Some(Arc::new(result)))),
             (true, result @ Value::Optional(_)) => Ok(result),
-            (true, other) => Fault::new(format!(
+            (true, other) => Fault::err(format!(
                 "optFlatMap needs an optional result, and this is a {}",
                 other.type_name()
             )),
@@ -42,28 +42,28 @@ impl Evaluator<'_> {
     }
 
     /// Evaluates a CEL macro that loops over a list or map, such as `all`, `map` or `filter`.
-    pub(super) fn fold(&mut self, fold: &Fold) -> Outcome {
-        let range = self.eval(&fold.range)?;
-        let depth = self.locals.len();
+    pub(super) fn eval_loop(&mut self, fold: &Fold) -> EvalResult {
+        let range = self.eval(&fold.collection)?;
+        let outer_locals = self.locals.len();
         let mut state = Accumulator::new(fold.kind);
         let length = match &range {
             Value::List(items) => items.len(),
             Value::Map(map) => map.len(),
             other => {
-                return Fault::new(format!(
+                return Fault::err(format!(
                     "a loop needs a list or map, and {} is a {}",
-                    fold.range,
+                    fold.collection,
                     other.type_name()
                 ));
             }
         };
         for index in 0..length {
-            let (first, second) = loop_variables(&range, index, fold.has_two_variables);
+            let (first_var, second_var) = loop_variables(&range, index, fold.has_two_variables);
             self.budget.charge(1)?;
-            self.locals.push(first.clone());
-            self.locals.extend(second.clone());
-            let continues = self.run_iteration(fold, &mut state, &first, second.as_ref());
-            self.locals.truncate(depth);
+            self.locals.push(first_var.clone());
+            self.locals.extend(second_var.clone());
+            let continues = self.run_iteration(fold, &mut state, &first_var, second_var.as_ref());
+            self.locals.truncate(outer_locals);
             if !continues? {
                 break;
             }
@@ -76,8 +76,8 @@ impl Evaluator<'_> {
         &mut self,
         fold: &Fold,
         state: &mut Accumulator,
-        first: &Value,
-        second: Option<&Value>,
+        first_var: &Value,
+        second_var: Option<&Value>,
     ) -> Result<bool, Fault> {
         if let Some(filter) = &fold.filter
             && !self.eval_bool(filter, "the condition of a loop")?
@@ -89,20 +89,20 @@ impl Evaluator<'_> {
                 let decisive = fold.kind == FoldKind::Exists;
                 match self.eval_bool(&fold.body, "the condition of a loop") {
                     Ok(value) if value == decisive => {
-                        state.decided = Some(decisive);
+                        state.early_result = Some(decisive);
                         return Ok(false);
                     }
                     Ok(_) => {}
-                    Err(spent @ Fault::Budget(_)) => return Err(spent),
+                    Err(over_budget @ Fault::Budget(_)) => return Err(over_budget),
                     Err(error) => state.first_error = state.first_error.take().or(Some(error)),
                 }
             }
             FoldKind::ExistsOne => {
-                state.matches += usize::from(self.eval_bool(&fold.body, "existsOne")?);
+                state.match_count += usize::from(self.eval_bool(&fold.body, "existsOne")?);
             }
             FoldKind::Filter => {
                 if self.eval_bool(&fold.body, "filter")? {
-                    state.items.push(first.clone());
+                    state.items.push(first_var.clone());
                 }
             }
             FoldKind::Map => {
@@ -111,7 +111,7 @@ impl Evaluator<'_> {
             }
             FoldKind::TransformMap => {
                 let value = self.eval(&fold.body)?;
-                let key = map_key(second.map_or(&Value::Null, |_| first))?;
+                let key = to_map_key(second_var.map_or(&Value::Null, |_| first_var))?;
                 state.entries.push((key, value));
             }
         }
@@ -145,8 +145,8 @@ struct Accumulator {
     kind: FoldKind,
     items: Vec<Value>,
     entries: Vec<(Key, Value)>,
-    matches: usize,
-    decided: Option<bool>,
+    match_count: usize,
+    early_result: Option<bool>,
     first_error: Option<Fault>,
 }
 
@@ -156,21 +156,21 @@ impl Accumulator {
             kind,
             items: Vec::new(),
             entries: Vec::new(),
-            matches: 0,
-            decided: None,
+            match_count: 0,
+            early_result: None,
             first_error: None,
         }
     }
 
     /// Returns the loop's result. In `all` and `exists`, an element that decides the result overrides earlier errors.
-    fn finish(self) -> Outcome {
+    fn finish(self) -> EvalResult {
         match self.kind {
-            FoldKind::All | FoldKind::Exists => match (self.decided, self.first_error) {
+            FoldKind::All | FoldKind::Exists => match (self.early_result, self.first_error) {
                 (Some(value), _) => Ok(Value::Bool(value)),
                 (None, Some(error)) => Err(error),
                 (None, None) => Ok(Value::Bool(self.kind == FoldKind::All)),
             },
-            FoldKind::ExistsOne => Ok(Value::Bool(self.matches == 1)),
+            FoldKind::ExistsOne => Ok(Value::Bool(self.match_count == 1)),
             FoldKind::Map | FoldKind::Filter => Ok(Value::list(self.items)),
             FoldKind::TransformMap => Ok(Value::Map(Arc::new(Map::new(self.entries)))),
         }
@@ -181,17 +181,17 @@ impl Accumulator {
 
 impl Evaluator<'_> {
     /// Evaluates `matches`, `find` or `findAll`. `args` has the text, and for `findAll` an optional limit.
-    pub(super) fn regex(
+    pub(super) fn eval_regex(
         &mut self,
         operation: RegexOperation,
         args: &[Node],
         pattern: &Pattern,
-    ) -> Outcome {
+    ) -> EvalResult {
         let args = self.eval_all(args)?;
         let text = match args.first() {
             Some(Value::String(text)) => text,
             other => {
-                return Fault::new(format!(
+                return Fault::err(format!(
                     "a pattern is matched against a text, and this is a {}",
                     other.map_or("nothing", Value::type_name)
                 ));
@@ -209,7 +209,7 @@ impl Evaluator<'_> {
                     None => usize::MAX,
                     Some(Value::Int(limit)) => usize::try_from(*limit).unwrap_or(usize::MAX),
                     Some(other) => {
-                        return Fault::new(format!(
+                        return Fault::err(format!(
                             "findAll takes a number, not a {}",
                             other.type_name()
                         ));

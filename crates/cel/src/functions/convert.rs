@@ -5,55 +5,56 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Entry, Outcome, arg, arithmetic, global, int as int_arg, length, method, wrong_argument,
+    EvalResult, FunctionDef, arg, arithmetic, global, int_arg, method, usize_to_value,
+    wrong_argument,
 };
 use crate::{
     budget::{Budget, Fault},
     times,
-    value::{Value, nearest, whole},
+    value::{Value, exact_i64, nearest_f64},
 };
 
-pub(super) const TABLE: &[Entry] = &[
+pub(super) const TABLE: &[FunctionDef] = &[
     global("size", 1, 1, size),
     method("size", 1, 1, size),
     global("type", 1, 1, |args, _| {
         Ok(Value::Type(arg(args, 0).type_name()))
     }),
     global("dyn", 1, 1, |args, _| Ok(arg(args, 0).clone())),
-    global("string", 1, 1, string),
-    global("int", 1, 1, int),
-    global("uint", 1, 1, uint),
-    global("double", 1, 1, double),
-    global("bool", 1, 1, bool),
-    global("bytes", 1, 1, bytes),
-    global("timestamp", 1, 1, timestamp),
-    global("duration", 1, 1, duration),
+    global("string", 1, 1, cast_to_string),
+    global("int", 1, 1, cast_to_int),
+    global("uint", 1, 1, cast_to_uint),
+    global("double", 1, 1, cast_to_double),
+    global("bool", 1, 1, cast_to_bool),
+    global("bytes", 1, 1, cast_to_bytes),
+    global("timestamp", 1, 1, cast_to_timestamp),
+    global("duration", 1, 1, cast_to_duration),
 ];
 
 /// Returns the length of a value. The length of a text is its number of characters, not bytes.
-fn size(args: &[Value], budget: &mut Budget) -> Outcome {
+fn size(args: &[Value], budget: &mut Budget) -> EvalResult {
     match arg(args, 0) {
         Value::String(text) => {
             budget.charge_bytes(text.len())?;
-            Ok(length(text.chars().count()))
+            Ok(usize_to_value(text.chars().count()))
         }
-        Value::Bytes(bytes) => Ok(length(bytes.len())),
-        Value::List(items) => Ok(length(items.len())),
-        Value::Map(map) => Ok(length(map.len())),
+        Value::Bytes(bytes) => Ok(usize_to_value(bytes.len())),
+        Value::List(items) => Ok(usize_to_value(items.len())),
+        Value::Map(map) => Ok(usize_to_value(map.len())),
         other => wrong_argument("size", "a text, bytes, list or map", other),
     }
 }
 
-fn string(args: &[Value], budget: &mut Budget) -> Outcome {
+fn cast_to_string(args: &[Value], budget: &mut Budget) -> EvalResult {
     match arg(args, 0) {
         Value::String(text) => Ok(Value::String(Arc::clone(text))),
         Value::Bytes(bytes) => {
             budget.charge_bytes(bytes.len())?;
             std::str::from_utf8(bytes)
                 .map(Value::text)
-                .or_else(|_not_utf8| Fault::new("string(): the bytes are not UTF-8"))
+                .or_else(|_not_utf8| Fault::err("string(): the bytes are not UTF-8"))
         }
-        other => match plain(other) {
+        other => match scalar_text(other) {
             Some(text) => Ok(Value::text(&text)),
             None => wrong_argument("string", "a text, number, bool, time or bytes", other),
         },
@@ -61,7 +62,7 @@ fn string(args: &[Value], budget: &mut Budget) -> Outcome {
 }
 
 /// Returns the text of a scalar value: numbers as JSON writes them, times in RFC 3339.
-pub fn plain(value: &Value) -> Option<String> {
+pub fn scalar_text(value: &Value) -> Option<String> {
     Some(match value {
         Value::String(text) => text.to_string(),
         Value::Bool(bool) => bool.to_string(),
@@ -114,34 +115,34 @@ fn duration_text(span: SignedDuration) -> String {
     format!("{sign}{}{dot}{fraction}s", magnitude.as_secs())
 }
 
-fn int(args: &[Value], budget: &mut Budget) -> Outcome {
+fn cast_to_int(args: &[Value], budget: &mut Budget) -> EvalResult {
     match arg(args, 0) {
         Value::Int(int) => Ok(Value::Int(*int)),
         Value::Uint(_) => int_arg("int", args, 0).map(Value::Int),
         // −2^63 is refused, because a number below the range of `i64` may have been rounded to it.
-        Value::Double(double) => match whole(double.trunc()) {
+        Value::Double(double) => match exact_i64(double.trunc()) {
             Some(int) if int != i64::MIN => Ok(Value::Int(int)),
-            Some(_) | None => Fault::new("int(): the double is too large"),
+            Some(_) | None => Fault::err("int(): the double is too large"),
         },
         Value::Timestamp(at) => Ok(Value::Int(at.as_second())),
         Value::String(text) => {
             budget.charge_bytes(text.len())?;
             let parsed = text.parse().map(Value::Int);
-            parsed.or_else(|_| Fault::new("int(): the text is no integer of 64 bits"))
+            parsed.or_else(|_| Fault::err("int(): the text is no integer of 64 bits"))
         }
         other => wrong_argument("int", "a number, text or timestamp", other),
     }
 }
 
-fn uint(args: &[Value], budget: &mut Budget) -> Outcome {
-    let too_large = |_| Fault::new("uint(): the number is negative or too large");
+fn cast_to_uint(args: &[Value], budget: &mut Budget) -> EvalResult {
+    let too_large = |_| Fault::err("uint(): the number is negative or too large");
     match arg(args, 0) {
         Value::Uint(uint) => Ok(Value::Uint(*uint)),
         Value::Int(int) => u64::try_from(*int).map(Value::Uint).or_else(too_large),
         Value::Double(double) => {
             // The upper bound is 2^64, so every double in the range fits into a `u64`.
             if !(0.0..18_446_744_073_709_552_000.0).contains(&double.trunc()) {
-                return Fault::new("uint(): the number is negative or too large");
+                return Fault::err("uint(): the number is negative or too large");
             }
             #[expect(
                 clippy::cast_possible_truncation,
@@ -154,39 +155,39 @@ fn uint(args: &[Value], budget: &mut Budget) -> Outcome {
         Value::String(text) => {
             budget.charge_bytes(text.len())?;
             let parsed = text.parse().map(Value::Uint);
-            parsed.or_else(|_| Fault::new("uint(): the text is no integer of 64 bits"))
+            parsed.or_else(|_| Fault::err("uint(): the text is no integer of 64 bits"))
         }
         other => wrong_argument("uint", "a number or text", other),
     }
 }
 
-fn double(args: &[Value], budget: &mut Budget) -> Outcome {
+fn cast_to_double(args: &[Value], budget: &mut Budget) -> EvalResult {
     match arg(args, 0) {
         number @ (Value::Int(_) | Value::Uint(_) | Value::Double(_)) => {
-            Ok(Value::Double(nearest(number).unwrap_or_default()))
+            Ok(Value::Double(nearest_f64(number).unwrap_or_default()))
         }
         Value::String(text) => {
             budget.charge_bytes(text.len())?;
             let parsed = text.parse().map(Value::Double);
-            parsed.or_else(|_| Fault::new("double(): the text is no number"))
+            parsed.or_else(|_| Fault::err("double(): the text is no number"))
         }
         other => wrong_argument("double", "a number or text", other),
     }
 }
 
-fn bool(args: &[Value], _: &mut Budget) -> Outcome {
+fn cast_to_bool(args: &[Value], _: &mut Budget) -> EvalResult {
     match arg(args, 0) {
         Value::Bool(bool) => Ok(Value::Bool(*bool)),
         Value::String(text) => match text.as_ref() {
             "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(Value::Bool(true)),
             "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(Value::Bool(false)),
-            _ => Fault::new("bool(): the text is neither true nor false"),
+            _ => Fault::err("bool(): the text is neither true nor false"),
         },
         other => wrong_argument("bool", "a bool or text", other),
     }
 }
 
-fn bytes(args: &[Value], budget: &mut Budget) -> Outcome {
+fn cast_to_bytes(args: &[Value], budget: &mut Budget) -> EvalResult {
     match arg(args, 0) {
         Value::Bytes(bytes) => Ok(Value::Bytes(Arc::clone(bytes))),
         Value::String(text) => {
@@ -197,7 +198,7 @@ fn bytes(args: &[Value], budget: &mut Budget) -> Outcome {
     }
 }
 
-fn timestamp(args: &[Value], _: &mut Budget) -> Outcome {
+fn cast_to_timestamp(args: &[Value], _: &mut Budget) -> EvalResult {
     let parsed_time = match arg(args, 0) {
         Value::Timestamp(at) => Some(*at),
         Value::Int(seconds) => Timestamp::from_second(*seconds).ok(),
@@ -206,11 +207,11 @@ fn timestamp(args: &[Value], _: &mut Budget) -> Outcome {
     };
     match parsed_time.filter(|at| arithmetic::is_valid_time(*at)) {
         Some(at) => Ok(Value::Timestamp(at)),
-        None => Fault::new("timestamp(): not RFC 3339, or out of range"),
+        None => Fault::err("timestamp(): not RFC 3339, or out of range"),
     }
 }
 
-fn duration(args: &[Value], _: &mut Budget) -> Outcome {
+fn cast_to_duration(args: &[Value], _: &mut Budget) -> EvalResult {
     match arg(args, 0) {
         Value::Duration(span) => Ok(Value::Duration(*span)),
         Value::Int(seconds) => {
@@ -218,7 +219,7 @@ fn duration(args: &[Value], _: &mut Budget) -> Outcome {
         }
         Value::String(text) => match times::duration(text) {
             Some(span) => Ok(Value::Duration(span)),
-            None => Fault::new("duration(): not such as 1h30m, 1.5s or 250ms"),
+            None => Fault::err("duration(): not such as 1h30m, 1.5s or 250ms"),
         },
         other => wrong_argument("duration", "a text such as 1h30m", other),
     }

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use base64::{Engine as _, engine::general_purpose};
 
-use super::{Entry, Outcome, arg, global, text, wrong_argument};
+use super::{EvalResult, FunctionDef, arg, global, text_arg, wrong_argument};
 use crate::{
     budget::{Budget, Fault},
     json,
     value::Value,
 };
 
-pub(super) const TABLE: &[Entry] = &[
+pub(super) const TABLE: &[FunctionDef] = &[
     global("base64.encode", 1, 1, |args, budget| match arg(args, 0) {
         Value::Bytes(bytes) => {
             budget.charge_bytes(bytes.len() * 2)?;
@@ -20,19 +20,19 @@ pub(super) const TABLE: &[Entry] = &[
         other => wrong_argument("base64.encode", "bytes", other),
     }),
     global("base64.decode", 1, 1, |args, budget| {
-        let encoded = text("base64.decode", args, 0)?;
+        let encoded = text_arg("base64.decode", args, 0)?;
         budget.charge_bytes(encoded.len())?;
         let unpadded = encoded.trim_end_matches('=');
         match general_purpose::STANDARD_NO_PAD.decode(unpadded) {
             Ok(bytes) => Ok(Value::Bytes(Arc::from(bytes))),
-            Err(_invalid) => Fault::new("base64.decode(): the text is no base64"),
+            Err(_invalid) => Fault::err("base64.decode(): the text is no base64"),
         }
     }),
     global("json.decode", 1, 1, decode),
 ];
 
 /// Decodes a JSON text. It accepts bytes, too, since `base64.decode` returns them.
-fn decode(args: &[Value], budget: &mut Budget) -> Outcome {
+fn decode(args: &[Value], budget: &mut Budget) -> EvalResult {
     match arg(args, 0) {
         Value::String(text) => {
             if let Some(value) = budget.cached_json(text) {
@@ -44,7 +44,7 @@ fn decode(args: &[Value], budget: &mut Budget) -> Outcome {
         }
         Value::Bytes(bytes) => match std::str::from_utf8(bytes) {
             Ok(text) => json::decode(text, budget),
-            Err(_not_utf8) => Fault::new("json.decode(): the bytes are not UTF-8"),
+            Err(_not_utf8) => Fault::err("json.decode(): the bytes are not UTF-8"),
         },
         other => wrong_argument("json.decode", "a JSON text", other),
     }

@@ -1,28 +1,28 @@
 //! CEL's function `format`, as in `"%s is %d".format([a, b])`.
 
-use super::{Entry, Outcome, convert, list, method, text};
+use super::{EvalResult, FunctionDef, convert, list_arg, method, text_arg};
 use crate::{
     budget::{Budget, Fault},
-    value::{Value, nearest},
+    value::{Value, nearest_f64},
 };
 
-pub(super) const TABLE: &[Entry] = &[method("format", 2, 2, format)];
+pub(super) const TABLE: &[FunctionDef] = &[method("format", 2, 2, format)];
 
 /// Maximum number of digits after the decimal point that CEL's function `format` writes. A double has no more than
 /// 17 significant digits.
 const MAX_PRECISION: usize = 40;
 
-fn format(args: &[Value], budget: &mut Budget) -> Outcome {
-    let template = text("format", args, 0)?;
-    let mut values = list("format", args, 1)?.iter();
+fn format(args: &[Value], budget: &mut Budget) -> EvalResult {
+    let template = text_arg("format", args, 0)?;
+    let mut values = list_arg("format", args, 1)?.iter();
     budget.charge_bytes(template.len())?;
     let mut output = String::new();
     let mut rest = template.as_ref();
     while let Some((before, clause)) = rest.split_once('%') {
         output.push_str(before);
-        let (precision, clause) = precision(clause)?;
+        let (precision, clause) = split_precision(clause)?;
         let Some(verb) = clause.chars().next() else {
-            return Fault::new("format(): a % at the end; %% writes one");
+            return Fault::err("format(): a % at the end; %% writes one");
         };
         rest = clause.get(verb.len_utf8()..).unwrap_or_default();
         if verb == '%' {
@@ -30,21 +30,21 @@ fn format(args: &[Value], budget: &mut Budget) -> Outcome {
             continue;
         }
         let Some(value) = values.next() else {
-            return Fault::new("format(): more % than values");
+            return Fault::err("format(): more % than values");
         };
-        let length = output.len();
-        write(verb, precision, value, budget, &mut output)?;
-        budget.charge_bytes(output.len() - length)?;
+        let len_before = output.len();
+        write_value(verb, precision, value, budget, &mut output)?;
+        budget.charge_bytes(output.len() - len_before)?;
     }
     if values.next().is_some() {
-        return Fault::new("format(): more values than %");
+        return Fault::err("format(): more values than %");
     }
     output.push_str(rest);
     Ok(Value::text(&output))
 }
 
 /// Splits a precision such as `.2` off the text after a `%`. Returns the precision (6 by default) and the rest.
-fn precision(clause: &str) -> Result<(usize, &str), Fault> {
+fn split_precision(clause: &str) -> Result<(usize, &str), Fault> {
     let Some(digits) = clause.strip_prefix('.') else {
         return Ok((6, clause));
     };
@@ -54,12 +54,12 @@ fn precision(clause: &str) -> Result<(usize, &str), Fault> {
     let (number, rest) = digits.split_at_checked(end).unwrap_or((digits, ""));
     match number.parse::<usize>() {
         Ok(precision) if precision <= MAX_PRECISION => Ok((precision, rest)),
-        Ok(_) | Err(_) => Fault::new(format!("format(): a precision is 0 to {MAX_PRECISION}")),
+        Ok(_) | Err(_) => Fault::err(format!("format(): a precision is 0 to {MAX_PRECISION}")),
     }
 }
 
 /// Appends one value to `output` as the format verb says, such as `d` for `%d`.
-fn write(
+fn write_value(
     verb: char,
     precision: usize,
     value: &Value,
@@ -79,7 +79,7 @@ fn write(
             Ok(())
         }
         ('f' | 'e', number @ (Value::Int(_) | Value::Uint(_) | Value::Double(_))) => {
-            let double = nearest(number).unwrap_or_default();
+            let double = nearest_f64(number).unwrap_or_default();
             if verb == 'f' {
                 write!(output, "{double:.precision$}")
             } else {
@@ -96,16 +96,16 @@ fn write(
         ('x', Value::Uint(uint)) => write!(output, "{uint:x}"),
         ('X', Value::Int(int)) => write!(output, "{}{:X}", sign(*int), int.unsigned_abs()),
         ('X', Value::Uint(uint)) => write!(output, "{uint:X}"),
-        ('x' | 'X', Value::String(text)) => hex(verb, text.as_bytes(), budget, output),
-        ('x' | 'X', Value::Bytes(bytes)) => hex(verb, bytes, budget, output),
+        ('x' | 'X', Value::String(text)) => write_hex(verb, text.as_bytes(), budget, output),
+        ('x' | 'X', Value::Bytes(bytes)) => write_hex(verb, bytes, budget, output),
         (verb, value) => {
-            return Fault::new(format!(
+            return Fault::err(format!(
                 "format(): %{verb} can't write a {}",
                 value.type_name()
             ));
         }
     };
-    written.or_else(|_| Fault::new("format(): failed"))
+    written.or_else(|_| Fault::err("format(): failed"))
 }
 
 /// Formats a double with an exponent, which has a sign and at least two digits.
@@ -123,7 +123,12 @@ const fn sign(int: i64) -> &'static str {
     if int < 0 { "-" } else { "" }
 }
 
-fn hex(verb: char, bytes: &[u8], budget: &mut Budget, output: &mut String) -> std::fmt::Result {
+fn write_hex(
+    verb: char,
+    bytes: &[u8],
+    budget: &mut Budget,
+    output: &mut String,
+) -> std::fmt::Result {
     use std::fmt::Write as _;
     budget
         .charge_bytes(bytes.len())
@@ -137,8 +142,8 @@ fn hex(verb: char, bytes: &[u8], budget: &mut Budget, output: &mut String) -> st
 /// Appends a CEL value to `output`, as text. Every element of a list or map costs work from the budget, since a short
 /// expression can build a list that contains the same long value many times.
 fn append_text(value: &Value, budget: &mut Budget, output: &mut String) -> Result<(), Fault> {
-    budget.charge(1 + value.weight())?;
-    if let Some(text) = convert::plain(value) {
+    budget.charge(1 + value.read_cost())?;
+    if let Some(text) = convert::scalar_text(value) {
         output.push_str(&text);
         return Ok(());
     }

@@ -2,15 +2,15 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use super::{Entry, Outcome, arg, global, method, text, wrong_argument};
+use super::{EvalResult, FunctionDef, arg, global, method, text_arg, wrong_argument};
 use crate::value::Value;
 
 /// Type of what `format.qualifiedName()` returns.
 const QUALIFIED_NAME: &str = "qualifiedName";
 
-pub(super) const TABLE: &[Entry] = &[
+pub(super) const TABLE: &[FunctionDef] = &[
     global("isCIDR", 1, 1, |args, _| {
-        Ok(Value::Bool(is_cidr(text("isCIDR", args, 0)?)))
+        Ok(Value::Bool(is_cidr(text_arg("isCIDR", args, 0)?)))
     }),
     global("format.qualifiedName", 0, 0, |_, _| {
         Ok(Value::Type(QUALIFIED_NAME))
@@ -19,7 +19,7 @@ pub(super) const TABLE: &[Entry] = &[
 ];
 
 /// Implements `format.qualifiedName().validate(text)`. Returns an optional list of errors, absent for a valid text.
-fn validate(args: &[Value], _: &mut crate::Budget) -> Outcome {
+fn validate(args: &[Value], _: &mut crate::Budget) -> EvalResult {
     let Value::Type(QUALIFIED_NAME) = arg(args, 0) else {
         return wrong_argument(
             "validate",
@@ -27,12 +27,12 @@ fn validate(args: &[Value], _: &mut crate::Budget) -> Outcome {
             arg(args, 0),
         );
     };
-    let faults = (!is_qualified_name(text("validate", args, 1)?)).then(|| {
+    let errors = (!is_qualified_name(text_arg("validate", args, 1)?)).then(|| {
         Arc::new(Value::list(vec![Value::text(
             "must be a name, or a DNS subdomain, a slash and a name",
         )]))
     });
-    Ok(Value::Optional(faults))
+    Ok(Value::Optional(errors))
 }
 
 fn is_cidr(text: &str) -> bool {
@@ -55,19 +55,25 @@ fn is_qualified_name(text: &str) -> bool {
         Some((prefix, name)) => (Some(prefix), name),
         None => (None, text),
     };
-    let lower = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
+    let is_lower_alnum = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let is_subdomain = |prefix: &str| {
-        prefix.len() <= 253 && prefix.split('.').all(|label| is_word(label, lower, b"-"))
+        prefix.len() <= 253
+            && prefix
+                .split('.')
+                .all(|label| is_name_segment(label, is_lower_alnum, b"-"))
     };
     name.len() <= 63
-        && is_word(name, |byte| byte.is_ascii_alphanumeric(), b"-_.")
+        && is_name_segment(name, |byte| byte.is_ascii_alphanumeric(), b"-_.")
         && prefix.is_none_or(is_subdomain)
 }
 
 /// Returns whether a text has only bytes that `is_edge_byte` accepts, with `inner_bytes` also allowed between them.
-fn is_word(text: &str, edge: impl Fn(u8) -> bool, inner: &[u8]) -> bool {
+fn is_name_segment(text: &str, is_edge_byte: impl Fn(u8) -> bool, inner_bytes: &[u8]) -> bool {
     let bytes = text.as_bytes();
     let ends = [bytes.first(), bytes.last()];
-    ends.iter().all(|end| end.is_some_and(|byte| edge(*byte)))
-        && bytes.iter().all(|byte| edge(*byte) || inner.contains(byte))
+    ends.iter()
+        .all(|end| end.is_some_and(|byte| is_edge_byte(*byte)))
+        && bytes
+            .iter()
+            .all(|byte| is_edge_byte(*byte) || inner_bytes.contains(byte))
 }

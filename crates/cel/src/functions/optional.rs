@@ -2,47 +2,49 @@
 
 use std::sync::Arc;
 
-use super::{Entry, Outcome, arg, global, method, wrong_argument};
+use super::{EvalResult, FunctionDef, arg, global, method, wrong_argument};
 use crate::{budget::Fault, value::Value};
 
-pub(super) const TABLE: &[Entry] = &[
+pub(super) const TABLE: &[FunctionDef] = &[
     global("optional.none", 0, 0, |_, _| Ok(Value::Optional(None))),
-    global("optional.of", 1, 1, |args, _| Ok(some(arg(args, 0)))),
+    global("optional.of", 1, 1, |args, _| Ok(optional_of(arg(args, 0)))),
     global("optional.ofNonZeroValue", 1, 1, |args, _| {
         let value = arg(args, 0);
         Ok(if is_zero(value) {
             Value::Optional(None)
         } else {
-            some(value)
+            optional_of(value)
         })
     }),
     method("hasValue", 1, 1, |args, _| {
-        Ok(Value::Bool(optional("hasValue", arg(args, 0))?.is_some()))
+        Ok(Value::Bool(
+            as_optional("hasValue", arg(args, 0))?.is_some(),
+        ))
     }),
     method("value", 1, 1, |args, _| {
-        match optional("value", arg(args, 0))? {
+        match as_optional("value", arg(args, 0))? {
             Some(inner) => Ok(inner.as_ref().clone()),
-            None => Fault::new("value(): there is none"),
+            None => Fault::err("value(): there is none"),
         }
     }),
     method("orValue", 2, 2, |args, _| {
-        Ok(match optional("orValue", arg(args, 0))? {
+        Ok(match as_optional("orValue", arg(args, 0))? {
             Some(inner) => inner.as_ref().clone(),
             None => arg(args, 1).clone(),
         })
     }),
     method("or", 2, 2, |args, _| {
-        optional("or", arg(args, 1))?;
-        let chosen = usize::from(optional("or", arg(args, 0))?.is_none());
+        as_optional("or", arg(args, 1))?;
+        let chosen = usize::from(as_optional("or", arg(args, 0))?.is_none());
         Ok(arg(args, chosen).clone())
     }),
 ];
 
-fn some(value: &Value) -> Value {
+fn optional_of(value: &Value) -> Value {
     Value::Optional(Some(Arc::new(value.clone())))
 }
 
-fn optional<'a>(function: &str, value: &'a Value) -> Result<&'a Option<Arc<Value>>, Fault> {
+fn as_optional<'a>(function: &str, value: &'a Value) -> Result<&'a Option<Arc<Value>>, Fault> {
     match value {
         Value::Optional(inner) => Ok(inner),
         other => wrong_argument(function, "an optional value, such as body.?name", other),
@@ -53,8 +55,8 @@ fn optional<'a>(function: &str, value: &'a Value) -> Result<&'a Option<Arc<Value
     clippy::unnecessary_wraps,
     reason = "the outcome of a function of the language"
 )]
-pub(super) fn unwrap_or_none(value: Option<&Value>) -> Outcome {
-    Ok(value.map_or(Value::Optional(None), some))
+pub(super) fn to_optional(value: Option<&Value>) -> EvalResult {
+    Ok(value.map_or(Value::Optional(None), optional_of))
 }
 
 /// Returns whether a value is the zero value of its type, for `optional.ofNonZeroValue`.

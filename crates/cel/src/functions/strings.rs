@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
-use super::{Entry, Outcome, arg, global, int, length, list, lists, method, text};
+use super::{
+    EvalResult, FunctionDef, arg, global, int_arg, list_arg, lists, method, text_arg,
+    usize_to_value,
+};
 use crate::{
     budget::{Budget, Fault},
     value::Value,
 };
 
-pub(super) const TABLE: &[Entry] = &[
+pub(super) const TABLE: &[FunctionDef] = &[
     method("contains", 2, 2, contains),
     method("startsWith", 2, 2, |args, budget| {
         let (whole, part) = text_pair("startsWith", args, budget)?;
@@ -46,7 +49,7 @@ fn charged_text<'a>(
     args: &'a [Value],
     budget: &mut Budget,
 ) -> Result<&'a str, Fault> {
-    let text = text(function, args, 0)?;
+    let text = text_arg(function, args, 0)?;
     budget.charge_bytes(text.len())?;
     Ok(text)
 }
@@ -57,84 +60,84 @@ fn text_pair<'a>(
     args: &'a [Value],
     budget: &mut Budget,
 ) -> Result<(&'a str, &'a str), Fault> {
-    let haystack = text(function, args, 0)?;
-    let part = text(function, args, 1)?;
-    budget.charge_bytes(part.len())?;
-    Ok((haystack, part))
+    let haystack = text_arg(function, args, 0)?;
+    let needle = text_arg(function, args, 1)?;
+    budget.charge_bytes(needle.len())?;
+    Ok((haystack, needle))
 }
 
 /// Returns whether a text contains another one. The search is linear in both lengths.
-fn contains(args: &[Value], budget: &mut Budget) -> Outcome {
-    let (haystack, part) = text_pair("contains", args, budget)?;
+fn contains(args: &[Value], budget: &mut Budget) -> EvalResult {
+    let (haystack, needle) = text_pair("contains", args, budget)?;
     budget.charge_bytes(haystack.len())?;
-    Ok(Value::Bool(haystack.contains(part)))
+    Ok(Value::Bool(haystack.contains(needle)))
 }
 
 /// Returns the byte at which the character `index` begins. The index after the last character gives the text's
 /// length.
 fn byte_offset(function: &str, text: &str, index: i64) -> Result<usize, Fault> {
     let found = usize::try_from(index).ok().and_then(|index| {
-        let ends = text.char_indices().map(|(at, _)| at);
-        ends.chain([text.len()]).nth(index)
+        let boundaries = text.char_indices().map(|(at, _)| at);
+        boundaries.chain([text.len()]).nth(index)
     });
     match found {
         Some(at) => Ok(at),
-        None => Fault::new(format!("{function}(): {index} is outside of the text")),
+        None => Fault::err(format!("{function}(): {index} is outside of the text")),
     }
 }
 
 fn char_count(text: &str) -> Value {
-    length(text.chars().count())
+    usize_to_value(text.chars().count())
 }
 
-fn char_at(args: &[Value], budget: &mut Budget) -> Outcome {
+fn char_at(args: &[Value], budget: &mut Budget) -> EvalResult {
     let text = charged_text("charAt", args, budget)?;
-    let at = byte_offset("charAt", text, int("charAt", args, 1)?)?;
-    let rest = text.get(at..).unwrap_or_default();
+    let offset = byte_offset("charAt", text, int_arg("charAt", args, 1)?)?;
+    let rest = text.get(offset..).unwrap_or_default();
     Ok(Value::text(rest.chars().next().map_or("", |c| {
         rest.get(..c.len_utf8()).unwrap_or_default()
     })))
 }
 
-fn index_of(args: &[Value], budget: &mut Budget) -> Outcome {
+fn index_of(args: &[Value], budget: &mut Budget) -> EvalResult {
     if let Value::List(_) = arg(args, 0) {
         return lists::index_of(args, budget);
     }
     let haystack = charged_text("indexOf", args, budget)?;
-    let part = text("indexOf", args, 1)?;
+    let needle = text_arg("indexOf", args, 1)?;
     let from = match args.len() {
-        3 => byte_offset("indexOf", haystack, int("indexOf", args, 2)?)?,
+        3 => byte_offset("indexOf", haystack, int_arg("indexOf", args, 2)?)?,
         _ => 0,
     };
     let tail = haystack.get(from..).unwrap_or_default();
-    Ok(match tail.find(part.as_ref()) {
+    Ok(match tail.find(needle.as_ref()) {
         Some(at) => char_count(haystack.get(..from + at).unwrap_or_default()),
         None => Value::Int(-1),
     })
 }
 
-fn last_index_of(args: &[Value], budget: &mut Budget) -> Outcome {
+fn last_index_of(args: &[Value], budget: &mut Budget) -> EvalResult {
     if let Value::List(_) = arg(args, 0) {
         return lists::last_index_of(args, budget);
     }
     let haystack = charged_text("lastIndexOf", args, budget)?;
-    let part = text("lastIndexOf", args, 1)?;
+    let needle = text_arg("lastIndexOf", args, 1)?;
     // The third argument is the last position at which a match may begin, so the match may end after it.
     let until = match args.len() {
         3 => {
-            let begin = byte_offset("lastIndexOf", haystack, int("lastIndexOf", args, 2)?)?;
-            floor_char(haystack, begin.saturating_add(part.len()))
+            let begin = byte_offset("lastIndexOf", haystack, int_arg("lastIndexOf", args, 2)?)?;
+            floor_char_boundary(haystack, begin.saturating_add(needle.len()))
         }
         _ => haystack.len(),
     };
     let searched = haystack.get(..until).unwrap_or(haystack);
-    Ok(match searched.rfind(part.as_ref()) {
+    Ok(match searched.rfind(needle.as_ref()) {
         Some(at) => char_count(haystack.get(..at).unwrap_or_default()),
         None => Value::Int(-1),
     })
 }
 
-fn floor_char(text: &str, at: usize) -> usize {
+fn floor_char_boundary(text: &str, at: usize) -> usize {
     let boundary = |at: &usize| text.is_char_boundary(*at);
     (0..=at.min(text.len()))
         .rev()
@@ -143,11 +146,11 @@ fn floor_char(text: &str, at: usize) -> usize {
 }
 
 /// Replaces parts of a text. The maximum length of the result is charged before the text is made.
-fn replace(args: &[Value], budget: &mut Budget) -> Outcome {
+fn replace(args: &[Value], budget: &mut Budget) -> EvalResult {
     let haystack = charged_text("replace", args, budget)?;
-    let (from, to) = (text("replace", args, 1)?, text("replace", args, 2)?);
+    let (from, to) = (text_arg("replace", args, 1)?, text_arg("replace", args, 2)?);
     let limit = match args.len() {
-        4 => usize::try_from(int("replace", args, 3)?).unwrap_or(usize::MAX),
+        4 => usize::try_from(int_arg("replace", args, 3)?).unwrap_or(usize::MAX),
         _ => usize::MAX,
     };
     let matches = haystack.matches(from.as_ref()).take(limit).count();
@@ -161,11 +164,11 @@ fn replace(args: &[Value], budget: &mut Budget) -> Outcome {
 }
 
 /// Implements `text.split(separator, limit)`. A negative limit means none. An empty separator splits into characters.
-fn split(args: &[Value], budget: &mut Budget) -> Outcome {
+fn split(args: &[Value], budget: &mut Budget) -> EvalResult {
     let haystack = charged_text("split", args, budget)?;
-    let separator = text("split", args, 1)?;
+    let separator = text_arg("split", args, 1)?;
     let limit = match args.len() {
-        3 => int("split", args, 2)?,
+        3 => int_arg("split", args, 2)?,
         _ => -1,
     };
     let limit = match limit {
@@ -180,7 +183,7 @@ fn split(args: &[Value], budget: &mut Budget) -> Outcome {
     };
     if separator.is_empty() {
         let mut rest = haystack;
-        for left in (1..limit).rev() {
+        for splits_left in (1..limit).rev() {
             let Some(first) = rest.chars().next() else {
                 break;
             };
@@ -189,7 +192,7 @@ fn split(args: &[Value], budget: &mut Budget) -> Outcome {
                 .unwrap_or((rest, ""));
             push(head)?;
             rest = tail;
-            if left == 0 {
+            if splits_left == 0 {
                 break;
             }
         }
@@ -204,28 +207,28 @@ fn split(args: &[Value], budget: &mut Budget) -> Outcome {
     Ok(Value::list(parts))
 }
 
-fn substring(args: &[Value], budget: &mut Budget) -> Outcome {
+fn substring(args: &[Value], budget: &mut Budget) -> EvalResult {
     let haystack = charged_text("substring", args, budget)?;
-    let begin = byte_offset("substring", haystack, int("substring", args, 1)?)?;
+    let begin = byte_offset("substring", haystack, int_arg("substring", args, 1)?)?;
     let end = match args.len() {
-        3 => byte_offset("substring", haystack, int("substring", args, 2)?)?,
+        3 => byte_offset("substring", haystack, int_arg("substring", args, 2)?)?,
         _ => haystack.len(),
     };
     match haystack.get(begin..end) {
         Some(part) => Ok(Value::text(part)),
-        None => Fault::new("substring(): it ends before it begins"),
+        None => Fault::err("substring(): it ends before it begins"),
     }
 }
 
-fn join(args: &[Value], budget: &mut Budget) -> Outcome {
-    let items = list("join", args, 0)?;
+fn join(args: &[Value], budget: &mut Budget) -> EvalResult {
+    let items = list_arg("join", args, 0)?;
     let separator = match args.len() {
-        2 => Arc::clone(text("join", args, 1)?),
+        2 => Arc::clone(text_arg("join", args, 1)?),
         _ => Arc::from(""),
     };
     let mut result = String::new();
     for index in 0..items.len() {
-        let part = text("join", items, index)?;
+        let part = text_arg("join", items, index)?;
         budget.charge_bytes(part.len() + separator.len())?;
         if index > 0 {
             result.push_str(&separator);
@@ -235,7 +238,7 @@ fn join(args: &[Value], budget: &mut Budget) -> Outcome {
     Ok(Value::text(&result))
 }
 
-fn reverse(args: &[Value], budget: &mut Budget) -> Outcome {
+fn reverse(args: &[Value], budget: &mut Budget) -> EvalResult {
     if let Value::List(items) = arg(args, 0) {
         budget.charge(items.len())?;
         return Ok(Value::list(items.iter().rev().cloned().collect()));
@@ -244,7 +247,7 @@ fn reverse(args: &[Value], budget: &mut Budget) -> Outcome {
     Ok(Value::text(&text.chars().rev().collect::<String>()))
 }
 
-fn quote(args: &[Value], budget: &mut Budget) -> Outcome {
+fn quote(args: &[Value], budget: &mut Budget) -> EvalResult {
     let text = charged_text("strings.quote", args, budget)?;
     let mut result = String::with_capacity(text.len() + 2);
     result.push('"');

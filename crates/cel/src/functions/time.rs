@@ -6,10 +6,10 @@ use jiff::{
     tz::{Offset, TimeZone},
 };
 
-use super::{Entry, Outcome, arg, method, text, wrong_argument};
+use super::{EvalResult, FunctionDef, arg, method, text_arg, wrong_argument};
 use crate::{budget::Fault, value::Value};
 
-pub(super) const TABLE: &[Entry] = &[
+pub(super) const TABLE: &[FunctionDef] = &[
     method("getFullYear", 1, 2, |args, _| {
         timestamp_part("getFullYear", args, |at| i64::from(at.year()))
     }),
@@ -56,11 +56,11 @@ pub(super) const TABLE: &[Entry] = &[
 fn duration_part(
     function: &str,
     args: &[Value],
-    read: fn(&jiff::SignedDuration) -> i64,
-) -> Option<Outcome> {
+    get_part: fn(&jiff::SignedDuration) -> i64,
+) -> Option<EvalResult> {
     match args {
-        [Value::Duration(span)] => Some(Ok(Value::Int(read(span)))),
-        [Value::Duration(_), ..] => Some(Fault::new(format!(
+        [Value::Duration(span)] => Some(Ok(Value::Int(get_part(span)))),
+        [Value::Duration(_), ..] => Some(Fault::err(format!(
             "{function}() of a duration takes no time zone"
         ))),
         _ => None,
@@ -68,16 +68,16 @@ fn duration_part(
 }
 
 /// Implements a getter such as `getHours` for a timestamp, in the time zone of the second argument or else in UTC.
-fn timestamp_part(function: &str, args: &[Value], read: fn(&Zoned) -> i64) -> Outcome {
+fn timestamp_part(function: &str, args: &[Value], get_part: fn(&Zoned) -> i64) -> EvalResult {
     let at = match arg(args, 0) {
         Value::Timestamp(at) => *at,
         other => return wrong_argument(function, "a timestamp", other),
     };
     let zone = match args.len() {
-        2 => parse_offset(text(function, args, 1)?)?,
+        2 => parse_offset(text_arg(function, args, 1)?)?,
         _ => TimeZone::UTC,
     };
-    Ok(Value::Int(read(&at.to_zoned(zone))))
+    Ok(Value::Int(get_part(&at.to_zoned(zone))))
 }
 
 fn parse_offset(name: &str) -> Result<TimeZone, Fault> {
@@ -101,7 +101,7 @@ fn parse_offset(name: &str) -> Result<TimeZone, Fault> {
     };
     match parsed() {
         Some(offset) => Ok(TimeZone::fixed(offset)),
-        None => Fault::new(format!(
+        None => Fault::err(format!(
             "{name:?} is no offset such as +02:00; names of time zones are not supported"
         )),
     }

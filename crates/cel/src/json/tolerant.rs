@@ -22,21 +22,21 @@ const REPLACEMENT: char = '\u{fffd}';
 
 /// JSON values that are written as words, such as `true`. Some of them are accepted only by tolerant readers, such
 /// as `NaN`. The reader takes the first word that fits, so `infinity` would have to stand before `inf`.
-const WORDS: [(&str, Word); 10] = [
-    ("null", Word::Null),
-    ("true", Word::Bool(true)),
-    ("false", Word::Bool(false)),
-    ("NaN", Word::Double(f64::NAN)),
-    ("nan", Word::Double(f64::NAN)),
-    ("-nan", Word::Double(f64::NAN)),
-    ("Infinity", Word::Double(f64::INFINITY)),
-    ("-Infinity", Word::Double(f64::NEG_INFINITY)),
-    ("inf", Word::Double(f64::INFINITY)),
-    ("-inf", Word::Double(f64::NEG_INFINITY)),
+const KEYWORDS: [(&str, Keyword); 10] = [
+    ("null", Keyword::Null),
+    ("true", Keyword::Bool(true)),
+    ("false", Keyword::Bool(false)),
+    ("NaN", Keyword::Double(f64::NAN)),
+    ("nan", Keyword::Double(f64::NAN)),
+    ("-nan", Keyword::Double(f64::NAN)),
+    ("Infinity", Keyword::Double(f64::INFINITY)),
+    ("-Infinity", Keyword::Double(f64::NEG_INFINITY)),
+    ("inf", Keyword::Double(f64::INFINITY)),
+    ("-inf", Keyword::Double(f64::NEG_INFINITY)),
 ];
 
 #[derive(Clone, Copy)]
-enum Word {
+enum Keyword {
     Null,
     Bool(bool),
     Double(f64),
@@ -49,7 +49,7 @@ pub(super) struct JsonError {
     column: usize,
     /// True if the text has an earlier mistake that this tolerant reader has accepted, such as `NaN`. A strict
     /// reader would have stopped there, and not at the mistake that this error describes.
-    pub(super) follows_tolerated: bool,
+    pub(super) after_tolerated_mistake: bool,
 }
 
 impl std::fmt::Display for JsonError {
@@ -62,13 +62,13 @@ impl std::fmt::Display for JsonError {
     }
 }
 
-type Read<T> = Result<T, &'static str>;
+type ReadResult<T> = Result<T, &'static str>;
 
 struct Reader<'t, 'l, M> {
     text: &'t str,
     offset: usize,
     /// True if the text had something so far that a strict JSON reader refuses.
-    tolerated: bool,
+    saw_mistake: bool,
     limits: &'l mut Limits,
     sink: M,
 }
@@ -83,11 +83,11 @@ pub(super) fn read<M: JsonSink>(
     let mut reader = Reader {
         text,
         offset: 0,
-        tolerated: false,
+        saw_mistake: false,
         limits,
         sink,
     };
-    let result = reader.value().and_then(|value| {
+    let result = reader.read_value().and_then(|value| {
         if reader.is_at_end() {
             return Ok(value);
         }
@@ -99,7 +99,7 @@ pub(super) fn read<M: JsonSink>(
         // object is then one level deeper.
         reader.offset = 0;
         *reader.limits = initial;
-        reader.documents()
+        reader.read_object_stream()
     });
     result.map_err(|message| {
         let before = text.get(..reader.offset).unwrap_or(text);
@@ -107,7 +107,7 @@ pub(super) fn read<M: JsonSink>(
             message,
             line: before.matches('\n').count() + 1,
             column: before.len() - before.rfind('\n').map_or(0, |newline| newline + 1) + 1,
-            follows_tolerated: reader.tolerated,
+            after_tolerated_mistake: reader.saw_mistake,
         }
     })
 }
@@ -127,33 +127,33 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
     }
 
     /// Reads JSON objects that follow each other without commas to the end of the text, and makes a list of them.
-    fn documents(&mut self) -> Read<M::Out> {
-        self.tolerated = true;
+    fn read_object_stream(&mut self) -> ReadResult<M::Out> {
+        self.saw_mistake = true;
         self.limits.count_value()?;
-        self.limits.enter()?;
+        self.limits.enter_level()?;
         let mut list = M::List::default();
         self.skip_space();
         while self.rest().starts_with('{') {
-            let item = self.value()?;
+            let item = self.read_value()?;
             self.sink.push(&mut list, item);
             self.skip_space();
         }
         if !self.is_at_end() {
             return Err("trailing characters");
         }
-        self.limits.leave();
+        self.limits.leave_level();
         Ok(self.sink.list(list))
     }
 
     /// Reads the comma or the `closing` bracket after an item of a JSON list or object. Returns true if the list or
     /// object has ended. A trailing comma is tolerated.
-    fn read_separator(&mut self, mark: char, missing: &'static str) -> Read<bool> {
+    fn read_separator(&mut self, closing: char, error: &'static str) -> ReadResult<bool> {
         if !self.eat(',') {
-            return self.expect(mark, missing).map(|()| true);
+            return self.expect(closing, error).map(|()| true);
         }
-        let ends = self.eat(mark);
-        self.tolerated |= ends;
-        Ok(ends)
+        let is_trailing_comma = self.eat(closing);
+        self.saw_mistake |= is_trailing_comma;
+        Ok(is_trailing_comma)
     }
 
     fn skip_space(&mut self) {
@@ -163,65 +163,69 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
     }
 
     /// Skips white space, and then the character `expected` if it is next. Returns whether it was.
-    fn eat(&mut self, mark: char) -> bool {
+    fn eat(&mut self, expected: char) -> bool {
         self.skip_space();
-        let is_next = self.rest().starts_with(mark);
+        let is_next = self.rest().starts_with(expected);
         self.offset += usize::from(is_next);
         is_next
     }
 
-    fn expect(&mut self, mark: char, missing: &'static str) -> Read<()> {
-        if self.eat(mark) { Ok(()) } else { Err(missing) }
+    fn expect(&mut self, expected: char, error: &'static str) -> ReadResult<()> {
+        if self.eat(expected) {
+            Ok(())
+        } else {
+            Err(error)
+        }
     }
 
-    fn value(&mut self) -> Read<M::Out> {
+    fn read_value(&mut self) -> ReadResult<M::Out> {
         self.limits.count_value()?;
         if self.eat('{') {
-            return self.map();
+            return self.read_map();
         }
         if self.eat('[') {
-            return self.list();
+            return self.read_list();
         }
         let sink = self.sink;
         if self.rest().starts_with('"') {
-            let text = self.string()?;
+            let text = self.read_string()?;
             return Ok(sink.scalar(|| Value::text(&text)));
         }
-        let word = WORDS.iter().find(|(word, _)| {
+        let word = KEYWORDS.iter().find(|(word, _)| {
             let after = self.rest().strip_prefix(word);
             after.is_some_and(|after| !after.starts_with(|c: char| c.is_alphanumeric()))
         });
         let Some((word, value)) = word else {
-            let number = self.number()?;
+            let number = self.read_number()?;
             return Ok(sink.scalar(|| number));
         };
         self.offset += word.len();
-        self.tolerated |= matches!(value, Word::Double(_));
+        self.saw_mistake |= matches!(value, Keyword::Double(_));
         Ok(sink.scalar(|| match *value {
-            Word::Null => Value::Null,
-            Word::Bool(bool) => Value::Bool(bool),
-            Word::Double(double) => Value::Double(double),
+            Keyword::Null => Value::Null,
+            Keyword::Bool(bool) => Value::Bool(bool),
+            Keyword::Double(double) => Value::Double(double),
         }))
     }
 
-    fn list(&mut self) -> Read<M::Out> {
-        self.limits.enter()?;
+    fn read_list(&mut self) -> ReadResult<M::Out> {
+        self.limits.enter_level()?;
         let mut list = M::List::default();
         if !self.eat(']') {
             loop {
-                let item = self.value()?;
+                let item = self.read_value()?;
                 self.sink.push(&mut list, item);
                 if self.read_separator(']', "expected `,` or `]`")? {
                     break;
                 }
             }
         }
-        self.limits.leave();
+        self.limits.leave_level();
         Ok(self.sink.list(list))
     }
 
-    fn map(&mut self) -> Read<M::Out> {
-        self.limits.enter()?;
+    fn read_map(&mut self) -> ReadResult<M::Out> {
+        self.limits.enter_level()?;
         let mut map = M::Map::default();
         if !self.eat('}') {
             loop {
@@ -229,28 +233,28 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
                 if !self.rest().starts_with('"') {
                     return Err("expected a name in quotes");
                 }
-                let name = self.string()?;
+                let name = self.read_string()?;
                 self.expect(':', "expected `:`")?;
-                let item = self.value()?;
+                let item = self.read_value()?;
                 self.sink.insert(&mut map, &name, item);
                 if self.read_separator('}', "expected `,` or `}`")? {
                     break;
                 }
             }
         }
-        self.limits.leave();
+        self.limits.leave_level();
         Ok(self.sink.map(map))
     }
 
     /// Reads a JSON string from its opening quote to the closing one.
-    fn string(&mut self) -> Read<Cow<'t, str>> {
+    fn read_string(&mut self) -> ReadResult<Cow<'t, str>> {
         self.offset += 1;
         let mut text = Cow::Borrowed("");
         loop {
             let rest = self.rest();
             let end = rest.find(['"', '\\']).ok_or("a text has no end")?;
             let (plain, after) = rest.split_at_checked(end).unwrap_or_default();
-            self.tolerated |= plain.bytes().any(|byte| byte < b' ');
+            self.saw_mistake |= plain.bytes().any(|byte| byte < b' ');
             self.offset += end + 1;
             // `+=` on an empty `Cow` borrows, so a string without escapes isn't copied.
             text += plain;
@@ -263,7 +267,7 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
     }
 
     /// Reads an escape in a JSON string, behind its backslash, and returns the character that it stands for.
-    fn read_escape(&mut self) -> Read<char> {
+    fn read_escape(&mut self) -> ReadResult<char> {
         let letter = self.rest().chars().next().unwrap_or_default();
         let char = match letter {
             '"' | '\\' | '/' => letter,
@@ -272,7 +276,7 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
             'n' => '\n',
             'r' => '\r',
             't' => '\t',
-            'u' => return self.read_code_unit(),
+            'u' => return self.read_unicode_escape(),
             _ => return Err("invalid escape"),
         };
         self.offset += 1;
@@ -281,7 +285,7 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
 
     /// Reads a `\u` escape of a JSON string from its `u` on, or two of them that form a UTF-16 surrogate pair. A lone
     /// surrogate becomes U+FFFD.
-    fn read_code_unit(&mut self) -> Read<char> {
+    fn read_unicode_escape(&mut self) -> ReadResult<char> {
         let digits = |text: &str| {
             let digits = text.get(1..5)?;
             let is_hex = digits.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -289,28 +293,28 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
                 .then(|| u32::from_str_radix(digits, 16).ok())
                 .flatten()
         };
-        let unit = digits(self.rest()).ok_or("invalid escape")?;
+        let code_unit = digits(self.rest()).ok_or("invalid escape")?;
         self.offset += 5;
-        if let Some(char) = char::from_u32(unit) {
+        if let Some(char) = char::from_u32(code_unit) {
             return Ok(char);
         }
-        let second = self
+        let low_surrogate = self
             .rest()
             .strip_prefix('\\')
             .filter(|after| after.starts_with('u'));
-        let second = second
+        let low_surrogate = low_surrogate
             .and_then(digits)
             .filter(|low| (0xdc00..0xe000).contains(low));
-        let (0xd800..0xdc00, Some(low)) = (unit, second) else {
-            self.tolerated = true;
+        let (0xd800..0xdc00, Some(low)) = (code_unit, low_surrogate) else {
+            self.saw_mistake = true;
             return Ok(REPLACEMENT);
         };
         self.offset += 6;
-        let code = 0x1_0000 + ((unit - 0xd800) << 10) + (low - 0xdc00);
+        let code = 0x1_0000 + ((code_unit - 0xd800) << 10) + (low - 0xdc00);
         Ok(char::from_u32(code).unwrap_or(REPLACEMENT))
     }
 
-    fn number(&mut self) -> Read<Value> {
+    fn read_number(&mut self) -> ReadResult<Value> {
         let rest = self.rest();
         let end = rest.find(|c: char| !c.is_ascii_digit() && !"+-.eE".contains(c));
         let text = rest.get(..end.unwrap_or(rest.len())).unwrap_or_default();
@@ -325,7 +329,7 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
             return Ok(Value::Uint(uint));
         }
         let double: f64 = text.parse().map_err(|_not_a_double| "expected a value")?;
-        self.tolerated |= double.is_infinite();
+        self.saw_mistake |= double.is_infinite();
         Ok(Value::Double(double))
     }
 }
@@ -353,14 +357,14 @@ fn is_number(text: &str) -> bool {
 mod tests {
     use proptest::prelude::*;
 
-    use crate::{check_json, from_json, functions::plain, value::Value};
+    use crate::{check_json, from_json, functions::scalar_text, value::Value};
 
     fn text(json: &str) -> String {
         let value = from_json(json, 64, 1_000).unwrap_or_else(|error| panic!("{json}: {error}"));
         let Value::List(items) = &value else {
             panic!("{json}: {value:?}")
         };
-        plain(&items[0]).unwrap()
+        scalar_text(&items[0]).unwrap()
     }
 
     #[test]
@@ -457,7 +461,7 @@ mod tests {
             "{", "}", "[", "]", ",", ":", "\"a\"", "\"\\u00e9\\n\"", "-0.5e1 ", "12", "true", "null", " ", "\u{fc}",
         ]), 0..12)) {
             let text = parts.concat();
-            let limits = || super::Limits { depth: 64, values: 100 };
+            let limits = || super::Limits { depth_left: 64, values_left: 100 };
             let strict: Result<serde_json::Value, _> = serde_json::from_str(&text);
             let read = super::read(&text, &mut limits(), crate::json::Build);
             prop_assert!(strict.is_err() || read.is_ok(), "{}", text);

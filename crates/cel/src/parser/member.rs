@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use super::{Parsed, Parser, describe};
+use super::{ParseResult, Parser, describe_token};
 use crate::{
     Variable,
-    functions::{self, Style},
+    functions::{self, CallStyle},
     lexer::{self, SyntaxError},
     macros,
     tree::{Element, Entry, Kind, Node},
@@ -39,14 +39,14 @@ const RESERVED: [&str; 18] = [
 
 impl Parser {
     /// Parses a primary expression and the fields, method calls and indices after it, such as `a.b[0].size()`.
-    pub(super) fn member(&mut self) -> Parsed {
-        let mut node = self.primary()?;
+    pub(super) fn parse_member(&mut self) -> ParseResult {
+        let mut node = self.parse_primary()?;
         loop {
             if self.eat(".") {
-                node = self.after_dot(node)?;
+                node = self.parse_field_or_method(node)?;
             } else if self.eat("[") {
                 let optional = self.eat("?");
-                let key = self.expression()?;
+                let key = self.parse_expression()?;
                 self.expect("]")?;
                 let pair = [node, key];
                 let depth = self.node_depth(&pair)?;
@@ -63,21 +63,21 @@ impl Parser {
         }
     }
 
-    fn after_dot(&mut self, receiver: Node) -> Parsed {
+    fn parse_field_or_method(&mut self, receiver: Node) -> ParseResult {
         let optional = self.eat("?");
-        let at = self.offset();
-        let (field, callable) = match self.take() {
+        let offset = self.offset();
+        let (field, callable) = match self.next_token() {
             lexer::Kind::Ident(name) if name.as_ref() != "in" => (name, !optional),
-            lexer::Kind::Quoted(name) => (name, false),
+            lexer::Kind::QuotedIdent(name) => (name, false),
             other => {
                 return self.error_at(
-                    at,
-                    format!("{} instead of a field's name", describe(&other)),
+                    offset,
+                    format!("{} instead of a field's name", describe_token(&other)),
                 );
             }
         };
         if callable && self.eat("(") {
-            return self.method(receiver, &field, at);
+            return self.parse_method_call(receiver, &field, offset);
         }
         let depth = self.node_depth([&receiver])?;
         let receiver = Box::new(receiver);
@@ -95,34 +95,38 @@ impl Parser {
         Ok(Node { depth, kind })
     }
 
-    fn method(&mut self, receiver: Node, name: &Arc<str>, at: usize) -> Parsed {
-        if let Some(found) = macros::from_name(name) {
-            return self.macro_call(receiver, found, name);
+    fn parse_method_call(&mut self, receiver: Node, name: &Arc<str>, offset: usize) -> ParseResult {
+        if let Some(macro_kind) = macros::from_name(name) {
+            return self.parse_macro_call(receiver, macro_kind, name);
         }
         let mut args = vec![receiver];
-        self.arguments(")", &mut args)?;
-        self.call(Style::Method, name, args, at)
+        self.parse_arguments(")", &mut args)?;
+        self.call_node(CallStyle::Method, name, args, offset)
     }
 
     /// Parses CEL expressions with commas between them, such as the arguments of a call, up to the bracket `close`.
-    fn arguments(&mut self, close: &str, args: &mut Vec<Node>) -> Result<(), SyntaxError> {
+    fn parse_arguments(&mut self, close: &str, args: &mut Vec<Node>) -> Result<(), SyntaxError> {
         if self.eat(close) {
             return Ok(());
         }
         loop {
-            args.push(self.expression()?);
+            args.push(self.parse_expression()?);
             if !self.eat(",") {
                 return self.expect(close);
             }
         }
     }
 
-    fn call(&self, style: Style, name: &str, args: Vec<Node>, at: usize) -> Parsed {
+    fn call_node(
+        &self,
+        style: CallStyle,
+        name: &str,
+        args: Vec<Node>,
+        offset: usize,
+    ) -> ParseResult {
         let depth = self.node_depth(&args)?;
-        let kind = functions::resolve(style, name, args).map_err(|message| SyntaxError {
-            offset: at,
-            message,
-        })?;
+        let kind = functions::resolve(style, name, args)
+            .map_err(|message| SyntaxError { offset, message })?;
         Ok(Node { depth, kind })
     }
 }
@@ -130,55 +134,71 @@ impl Parser {
 // === primaries ===
 
 impl Parser {
-    fn primary(&mut self) -> Parsed {
-        let at = self.offset();
+    fn parse_primary(&mut self) -> ParseResult {
+        let offset = self.offset();
         let constant = |value| Node {
             depth: 1,
             kind: Kind::Const(value),
         };
-        match self.take() {
-            lexer::Kind::Int { digits, radix } => Ok(constant(self.int("", &digits, radix, at)?)),
-            lexer::Kind::Mark("-") => match self.take() {
+        match self.next_token() {
+            lexer::Kind::Int { digits, radix } => {
+                Ok(constant(self.int_literal("", &digits, radix, offset)?))
+            }
+            lexer::Kind::Symbol("-") => match self.next_token() {
                 lexer::Kind::Int { digits, radix } => {
-                    Ok(constant(self.int("-", &digits, radix, at)?))
+                    Ok(constant(self.int_literal("-", &digits, radix, offset)?))
                 }
                 lexer::Kind::Double(d) => Ok(constant(Value::Double(-d))),
-                other => self.error_at(at, format!("{} behind a minus", describe(&other))),
+                other => {
+                    self.error_at(offset, format!("{} behind a minus", describe_token(&other)))
+                }
             },
             lexer::Kind::Uint(u) => Ok(constant(Value::Uint(u))),
             lexer::Kind::Double(d) => Ok(constant(Value::Double(d))),
             lexer::Kind::String(text) => Ok(constant(Value::String(text))),
             lexer::Kind::Bytes(bytes) => Ok(constant(Value::Bytes(bytes))),
-            lexer::Kind::Mark("(") => {
-                let node = self.expression()?;
+            lexer::Kind::Symbol("(") => {
+                let node = self.parse_expression()?;
                 self.expect(")")?;
                 Ok(node)
             }
-            lexer::Kind::Mark("[") => self.list(),
-            lexer::Kind::Mark("{") => self.map(),
+            lexer::Kind::Symbol("[") => self.parse_list(),
+            lexer::Kind::Symbol("{") => self.parse_map(),
             // A leading dot names the outermost scope.
-            lexer::Kind::Mark(".") => match self.take() {
-                lexer::Kind::Ident(name) => self.name(&name, at, true),
-                other => self.error_at(at, format!("{} instead of a name", describe(&other))),
+            lexer::Kind::Symbol(".") => match self.next_token() {
+                lexer::Kind::Ident(name) => self.parse_name(&name, offset, true),
+                other => self.error_at(
+                    offset,
+                    format!("{} instead of a name", describe_token(&other)),
+                ),
             },
-            lexer::Kind::Ident(name) => self.name(&name, at, false),
-            other => self.error_at(at, format!("{} is not expected here", describe(&other))),
+            lexer::Kind::Ident(name) => self.parse_name(&name, offset, false),
+            other => self.error_at(
+                offset,
+                format!("{} is not expected here", describe_token(&other)),
+            ),
         }
     }
 
-    fn int(&self, sign: &str, digits: &str, radix: u32, at: usize) -> Result<Value, SyntaxError> {
+    fn int_literal(
+        &self,
+        sign: &str,
+        digits: &str,
+        radix: u32,
+        offset: usize,
+    ) -> Result<Value, SyntaxError> {
         i64::from_str_radix(&format!("{sign}{digits}"), radix)
             .map(Value::Int)
             .or_else(|_too_large| {
-                self.error_at(at, format!("{sign}{digits} is more than 64 bits hold"))
+                self.error_at(offset, format!("{sign}{digits} is more than 64 bits hold"))
             })
     }
 
-    fn list(&mut self) -> Parsed {
+    fn parse_list(&mut self) -> ParseResult {
         let mut elements = Vec::new();
         while !self.eat("]") {
             let optional = self.eat("?");
-            let value = self.expression()?;
+            let value = self.parse_expression()?;
             elements.push(Element { optional, value });
             if !self.eat(",") {
                 self.expect("]")?;
@@ -191,13 +211,13 @@ impl Parser {
         })
     }
 
-    fn map(&mut self) -> Parsed {
+    fn parse_map(&mut self) -> ParseResult {
         let mut entries = Vec::new();
         while !self.eat("}") {
             let optional = self.eat("?");
-            let key = self.expression()?;
+            let key = self.parse_expression()?;
             self.expect(":")?;
-            let value = self.expression()?;
+            let value = self.parse_expression()?;
             entries.push(Entry {
                 optional,
                 key,
@@ -217,7 +237,7 @@ impl Parser {
 
     /// Resolves an identifier to a constant, a call, a loop variable, an input variable or a type. `skips_locals` is
     /// true after a leading dot, as in `.body`, which never names a loop variable.
-    fn name(&mut self, name: &Arc<str>, at: usize, outermost: bool) -> Parsed {
+    fn parse_name(&mut self, name: &Arc<str>, offset: usize, skips_locals: bool) -> ParseResult {
         let constant = match name.as_ref() {
             "true" => Some(Value::Bool(true)),
             "false" => Some(Value::Bool(false)),
@@ -229,59 +249,65 @@ impl Parser {
             return leaf(Kind::Const(value));
         }
         if RESERVED.contains(&name.as_ref()) {
-            return self.error_at(at, format!("{name:?} is a reserved word of CEL"));
+            return self.error_at(offset, format!("{name:?} is a reserved word of CEL"));
         }
         if self.eat("(") {
-            return self.global(name, at);
+            return self.parse_global_call(name, offset);
         }
         let local = self.locals.iter().rposition(|local| local == name);
-        if let Some(slot) = local.filter(|_| !outermost) {
+        if let Some(slot) = local.filter(|_| !skips_locals) {
             let name = Arc::clone(name);
             return leaf(Kind::Local { slot, name });
         }
-        if let Some(variable) = self.variable(name, at)? {
-            return leaf(Kind::Root(variable));
+        if let Some(variable) = self.resolve_variable(name, offset)? {
+            return leaf(Kind::Variable(variable));
         }
-        if let Some(node) = self.namespaced(name, at)? {
+        if let Some(node) = self.parse_dotted_name(name, offset)? {
             return Ok(node);
         }
         match functions::type_named(name) {
             Some(name) => leaf(Kind::Const(Value::Type(name))),
-            None => self.error_at(at, self.scope.undeclared_message(name, &self.locals)),
+            None => self.error_at(offset, self.scope.undeclared_message(name, &self.locals)),
         }
     }
 
     /// Returns the input variable of this name, such as `body`. Fails if this expression may not use that variable.
-    fn variable(&self, name: &str, at: usize) -> Result<Option<Variable>, SyntaxError> {
+    fn resolve_variable(&self, name: &str, offset: usize) -> Result<Option<Variable>, SyntaxError> {
         let Some(variable) = Variable::from_name(name) else {
             return Ok(None);
         };
         if self.scope.has(variable) {
             return Ok(Some(variable));
         }
-        self.error_at(at, self.scope.out_of_scope_message(variable))
+        self.error_at(offset, self.scope.out_of_scope_message(variable))
     }
 
     /// Parses a name with dots: a call such as `namespace.function(…)`, or a type such as
     /// `google.protobuf.Timestamp`. Returns `None` if the name is neither.
-    fn namespaced(&mut self, first: &str, at: usize) -> Result<Option<Node>, SyntaxError> {
+    fn parse_dotted_name(
+        &mut self,
+        first: &str,
+        offset: usize,
+    ) -> Result<Option<Node>, SyntaxError> {
         let mut name = first.to_owned();
         let mut ahead = 0;
-        while let (lexer::Kind::Mark("."), lexer::Kind::Ident(part)) =
+        while let (lexer::Kind::Symbol("."), lexer::Kind::Ident(part)) =
             (self.peek_at(ahead), self.peek_at(ahead + 1))
         {
             name = format!("{name}.{part}");
             ahead += 2;
-            if functions::exists(Style::Global, &name)
-                && matches!(self.peek_at(ahead), lexer::Kind::Mark("("))
+            if functions::exists(CallStyle::Global, &name)
+                && matches!(self.peek_at(ahead), lexer::Kind::Symbol("("))
             {
-                self.next += ahead + 1;
+                self.position += ahead + 1;
                 let mut args = Vec::new();
-                self.arguments(")", &mut args)?;
-                return self.call(Style::Global, &name, args, at).map(Some);
+                self.parse_arguments(")", &mut args)?;
+                return self
+                    .call_node(CallStyle::Global, &name, args, offset)
+                    .map(Some);
             }
             if let Some(name) = functions::type_named(&name) {
-                self.next += ahead;
+                self.position += ahead;
                 let kind = Kind::Const(Value::Type(name));
                 return Ok(Some(Node { depth: 1, kind }));
             }
@@ -289,20 +315,20 @@ impl Parser {
         Ok(None)
     }
 
-    fn global(&mut self, name: &str, at: usize) -> Parsed {
+    fn parse_global_call(&mut self, name: &str, offset: usize) -> ParseResult {
         let mut args = Vec::new();
-        self.arguments(")", &mut args)?;
+        self.parse_arguments(")", &mut args)?;
         if name == "has" {
-            return self.has(args, at);
+            return self.has_node(args, offset);
         }
-        self.call(Style::Global, name, args, at)
+        self.call_node(CallStyle::Global, name, args, offset)
     }
 
     /// Builds the node for the macro `has(a.b)` from its parsed argument.
-    fn has(&self, mut args: Vec<Node>, at: usize) -> Parsed {
+    fn has_node(&self, mut args: Vec<Node>, offset: usize) -> ParseResult {
         let argument = args.pop().filter(|_| args.is_empty());
         let Some(Node { depth, kind }) = argument else {
-            return self.error_at(at, "has() takes one argument, such as has(body.name)");
+            return self.error_at(offset, "has() takes one argument, such as has(body.name)");
         };
         let kind = match kind {
             Kind::Select {
@@ -313,7 +339,7 @@ impl Parser {
                 field,
             },
             _ => {
-                return self.error_at(at, "has() takes a field, such as has(body.name)");
+                return self.error_at(offset, "has() takes a field, such as has(body.name)");
             }
         };
         Ok(Node { depth, kind })

@@ -24,14 +24,14 @@ pub(super) type StatusWrite = BoxFuture<'static, Result<Destination, Failure>>;
 impl DestinationLoop {
     /// Starts to write the Destination's status if that is due. Returns when to check again.
     pub(super) fn write_status_if_due(&mut self, now: Now) -> Option<Instant> {
-        if self.writing.is_some() {
+        if self.pending_write.is_some() {
             return None;
         }
         if self.next_status_check > now.instant {
             return Some(self.next_status_check);
         }
         let mut state = self.state.clone();
-        if let FeedState::Stands(trouble) = self.informer.feed.standing() {
+        if let FeedState::Stands(trouble) = self.informer.feed.state() {
             state.behind_since.get_or_insert(now.wall);
             state.ready =
                 ConditionState::not_ok("SourceUnavailable", source_trouble_message(&trouble));
@@ -49,7 +49,7 @@ impl DestinationLoop {
         let Some(writing) = self.begin_write(status) else {
             return Some(self.next_status_check);
         };
-        self.writing = Some(writing);
+        self.pending_write = Some(writing);
         None
     }
 

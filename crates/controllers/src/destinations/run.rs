@@ -7,7 +7,7 @@ use std::{
 
 use ::delivery::{
     Batching, Choice, Item, Outbox, Rejection, Rules,
-    answer::{Verdict, postponed, verdict, wait},
+    answer::{Verdict, requested_delay, retry_delay, verdict},
 };
 use ::feed::{Progress, Scope, Trouble, WatchPosition};
 use bytes::Bytes;
@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{
-    Common,
+    SharedState,
     memory::QueueShare,
     metrics::Name,
     report::StatusWrite,
@@ -55,14 +55,14 @@ pub(super) const POLL_EVERY: Duration = Duration::from_millis(200);
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Number of successive failures from which a Destination's status reports them. Fewer mostly end by themselves.
-const REPORT_FAILURES_FROM: u32 = 3;
+const REPORT_AFTER_FAILURES: u32 = 3;
 
 /// The gateway's journal, the number of Observations in the message, and the answer.
 type SendResult = (LogId, u64, Result<Answer, NotSent>);
 
 pub(super) struct DestinationLoop {
     pub(super) context: Arc<Context>,
-    pub(super) common: Common,
+    pub(super) common: SharedState,
     pub(super) uid: IngestorUid,
     pub(super) name: Name,
     /// The Destination as it was last read or written.
@@ -81,8 +81,8 @@ pub(super) struct DestinationLoop {
     /// When to ask a gateway again whether it can send to the Destination.
     probe_at: Option<Instant>,
     probe_failures: u32,
-    sending: Option<BoxFuture<'static, SendResult>>,
-    pub(super) writing: Option<StatusWrite>,
+    pending_send: Option<BoxFuture<'static, SendResult>>,
+    pub(super) pending_write: Option<StatusWrite>,
     pub(super) written_at: Instant,
     pub(super) next_status_check: Instant,
 }
@@ -90,7 +90,7 @@ pub(super) struct DestinationLoop {
 /// Sends the Observations of one Destination until `stop` is cancelled.
 pub(super) async fn run(
     context: Arc<Context>,
-    common: Common,
+    common: SharedState,
     uid: IngestorUid,
     cached: Destination,
     stop: CancellationToken,
@@ -122,10 +122,10 @@ fn new_informer(context: &Context, destination: &Destination, progress: Progress
     ];
     // An Observation of any severity may resolve an incident.
     let pager = spec.pager_duty.as_ref();
-    let needs_all = pager.is_some_and(|pager| pager.resolve_if.is_some());
+    let needs_all_severities = pager.is_some_and(|pager| pager.resolve_if.is_some());
     let exclusions: Vec<String> = severities
         .iter()
-        .filter(|(severity, _)| !needs_all && *severity > spec.min_severity)
+        .filter(|(severity, _)| !needs_all_severities && *severity > spec.min_severity)
         .map(|(_, label)| format!("spec.severity!={label}"))
         .collect();
     let (client, fields) = (context.client.clone(), exclusions.join(","));
@@ -142,7 +142,7 @@ fn new_informer(context: &Context, destination: &Destination, progress: Progress
 impl DestinationLoop {
     fn new(
         context: Arc<Context>,
-        common: Common,
+        common: SharedState,
         uid: IngestorUid,
         name: Name,
         stored: Destination,
@@ -168,13 +168,13 @@ impl DestinationLoop {
             informer: informer.sharing(common.watches.clone()),
             outbox: Outbox::new(Batching::for_spec(&stored.spec)),
             queue_share: QueueShare::new(Arc::clone(&common.queued_bytes)),
-            gateway_choice: GatewayChoice::new(uid.clone(), state.log),
-            newest_read: state.sent_up_to.newest,
+            gateway_choice: GatewayChoice::new(uid.clone(), state.journal_id),
+            newest_read: state.sent_up_to.newest_created_at,
             newest_before_list: None,
             probe_at: Some(now),
             probe_failures: 0,
-            sending: None,
-            writing: None,
+            pending_send: None,
+            pending_write: None,
             written_at: now,
             next_status_check: now,
             context,
@@ -210,8 +210,8 @@ impl DestinationLoop {
             let wakeups = wakeups.into_iter().flatten().min();
             tokio::select! {
                 event = self.informer.next(has_room) => self.on_informer_event(event),
-                result = optional(&mut self.sending) => self.on_answer(result),
-                written = optional(&mut self.writing) => self.on_status_written(written),
+                result = optional(&mut self.pending_send) => self.on_answer(result),
+                written = optional(&mut self.pending_write) => self.on_status_written(written),
                 () = sleep_until(&*clock, wakeups) => {}
             }
         }
@@ -220,8 +220,8 @@ impl DestinationLoop {
     /// Queues the Observations that an event of the informer brings, and marks the position after them.
     fn on_informer_event(&mut self, event: InformerEvent) {
         let now = self.context.now();
-        let is_list = matches!(event, InformerEvent::Answer(objects::Answer::Listed(..)));
-        if is_list {
+        let is_from_list = matches!(event, InformerEvent::Answer(objects::Answer::Listed(..)));
+        if is_from_list {
             self.newest_before_list.get_or_insert(self.newest_read);
         }
         let event = observations::ignore_updates(event);
@@ -234,8 +234,8 @@ impl DestinationLoop {
             for object in objects {
                 // A later page may have objects newer than the list's first page. Other objects of that age arrive
                 // only with the watch after the list.
-                let is_ahead = list_version.is_some_and(|version| object.version > version);
-                self.enqueue(object.body, is_list, is_ahead);
+                let is_ahead_of_list = list_version.is_some_and(|version| object.version > version);
+                self.enqueue(object.body, is_from_list, is_ahead_of_list);
             }
             self.informer.feed.on_appended(now, 0);
         }
@@ -245,42 +245,42 @@ impl DestinationLoop {
         }
         self.outbox.mark_position(SentUpTo {
             progress,
-            newest: self.newest_before_list.unwrap_or(self.newest_read),
+            newest_created_at: self.newest_before_list.unwrap_or(self.newest_read),
         });
         self.update_progress();
     }
 
     /// Queues an Observation if the Destination's rules select it. `is_ahead_of_list` means that older Observations
     /// may still arrive, so that `newest_read` must not advance.
-    fn enqueue(&mut self, body: Bytes, is_list: bool, is_ahead: bool) {
-        let item = match Item::read(body) {
+    fn enqueue(&mut self, body: Bytes, is_from_list: bool, is_ahead_of_list: bool) {
+        let item = match Item::parse(body) {
             Ok(item) => item,
             Err(error) => {
                 warn!(destination = %self.name.join("/"), %error, "an Observation can't be read, and isn't sent");
                 return;
             }
         };
-        let created_at = Millis(item.made());
+        let created_at = Millis(item.created_millis());
         // A relist also returns old Observations that were only updated. These were handled before, and are skipped.
-        let earliest = self.newest_before_list.map_or(0, |newest| newest.0);
-        let earliest = earliest - i64::try_from(VISIBLE_WITHIN.as_millis()).unwrap_or(i64::MAX);
-        if is_list && created_at.0 <= earliest {
+        let cutoff = self.newest_before_list.map_or(0, |newest| newest.0);
+        let cutoff = cutoff - i64::try_from(VISIBLE_WITHIN.as_millis()).unwrap_or(i64::MAX);
+        if is_from_list && created_at.0 <= cutoff {
             return;
         }
-        if !is_ahead {
+        if !is_ahead_of_list {
             self.newest_read = self.newest_read.max(created_at);
         }
         let Some(rules) = &self.rules else { return };
-        let (choice, mistake) = rules.choose(&item);
-        if let Some(mistake) = mistake {
-            let why = format!("the spec is in force, but {mistake}");
+        let (choice, cel_error) = rules.choose(&item);
+        if let Some(cel_error) = cel_error {
+            let why = format!("the spec is in force, but {cel_error}");
             self.state.accepted = ConditionState::ok("ExpressionErrors", why);
         }
         match choice {
-            Choice::Send => self.outbox.put(item),
+            Choice::Send => self.outbox.push(item),
             Choice::Skip => {}
             Choice::Refuse(answer) => self.record_skipped(Rejection {
-                title: item.title(),
+                observation: item.namespaced_name(),
                 answer,
             }),
         }
@@ -298,7 +298,7 @@ impl DestinationLoop {
     fn send_if_due(&mut self, now: Instant) -> Option<Instant> {
         let probe_at = self.probe_at.filter(|_| !self.outbox.has_pending());
         let is_due = self.outbox.is_due(now) || probe_at.is_some_and(|at| at <= now);
-        if self.sending.is_some() || !is_due {
+        if self.pending_send.is_some() || !is_due {
             return probe_at.filter(|at| *at > now);
         }
         let ownership = &self.context.ownership;
@@ -306,8 +306,8 @@ impl DestinationLoop {
         let Some((holder, epoch)) = owner.filter(|_| ownership.may_write()) else {
             return Some(now + POLL_EVERY);
         };
-        let may_move = || true;
-        let gateway = match self.gateway_choice.choose(&self.context, may_move) {
+        let may_fail_over = || true;
+        let gateway = match self.gateway_choice.choose(&self.context, may_fail_over) {
             Ok(gateway) => gateway,
             Err(trouble) => {
                 self.report_no_gateway(trouble);
@@ -323,15 +323,15 @@ impl DestinationLoop {
             generation: self.stored.metadata.generation.unwrap_or_default(),
             holder,
             epoch,
-            others: digest.others,
+            others: digest.omitted_counts,
             observations: digest.shown.iter().map(|item| item.body.clone()).collect(),
         };
-        self.state.log = Some(gateway.log());
+        self.state.journal_id = Some(gateway.log());
         let sending = async move {
             let sent = gateway.send(sending).await;
             (gateway.log(), digest.len(), sent)
         };
-        self.sending = Some(sending.boxed());
+        self.pending_send = Some(sending.boxed());
         None
     }
 
@@ -359,14 +359,14 @@ impl DestinationLoop {
 
     /// Processes a gateway's answer: updates the queue, the counts and the condition `Ready`. A message without
     /// Observations is a probe, which checks the Destination's settings and doesn't contact the receiver.
-    fn on_answer(&mut self, (log, count, result): SendResult) {
+    fn on_answer(&mut self, (journal_id, observation_count, result): SendResult) {
         let now = self.context.now().instant;
-        let is_probe = count == 0;
+        let is_probe = observation_count == 0;
         let (verdict, retry_after, condition) = match result {
             Ok(answer) => {
                 let verdict = verdict(answer.status);
                 let condition = Self::ready_after_answer(verdict, &answer, is_probe);
-                let retry_after = postponed(answer.status, answer.retry_after);
+                let retry_after = requested_delay(answer.status, answer.retry_after);
                 self.state.host = Some(answer.host);
                 (verdict, retry_after, condition)
             }
@@ -384,7 +384,7 @@ impl DestinationLoop {
                 };
                 // The call makes the choice avoid a closing or outdated gateway. Only sources need its result.
                 let choice = &mut self.gateway_choice;
-                drop(choice.on_rejection(&self.context, log, &rejection));
+                drop(choice.on_rejection(&self.context, journal_id, &rejection));
                 let condition = ConditionState::not_ok("GatewayUnavailable", error.to_string());
                 (Verdict::Failed, None, condition)
             }
@@ -401,21 +401,21 @@ impl DestinationLoop {
             self.update_progress();
         }
         // A successful probe doesn't show that a failing receiver has recovered.
-        if verdict == Verdict::Taken && is_probe && self.state.receiver_fails {
+        if verdict == Verdict::Accepted && is_probe && self.state.receiver_fails {
             return;
         }
-        if verdict == Verdict::Taken {
+        if verdict == Verdict::Accepted {
             self.probe_at = None;
             self.state.behind_since = None;
-            self.state.sent += i64::try_from(count).unwrap_or_default();
-            self.common.metrics.sent.inc_by(count);
+            self.state.sent += i64::try_from(observation_count).unwrap_or_default();
+            self.common.metrics.sent.inc_by(observation_count);
         } else {
             self.mark_behind();
         }
         // Failures that may pass by themselves are reported only if they repeat. All else is reported at once.
         let is_transient =
             ["Unreachable", "GatewayUnavailable", "ReceiverFails"].contains(&&*condition.reason);
-        if !is_transient || self.outbox.failures().max(self.probe_failures) >= REPORT_FAILURES_FROM
+        if !is_transient || self.outbox.failures().max(self.probe_failures) >= REPORT_AFTER_FAILURES
         {
             self.set_ready(condition);
         }
@@ -434,10 +434,10 @@ impl DestinationLoop {
         let host = &answer.host;
         let failure = || format!("{host} answered {}: {}", answer.status, answer.text);
         match verdict {
-            Verdict::Taken if is_probe => {
+            Verdict::Accepted if is_probe => {
                 ConditionState::ok("AsExpected", "it waits for Observations")
             }
-            Verdict::Taken => {
+            Verdict::Accepted => {
                 ConditionState::ok("AsExpected", format!("{host} takes Observations"))
             }
             Verdict::Refused => ConditionState::not_ok("ReceiverRefuses", failure()),
@@ -447,21 +447,21 @@ impl DestinationLoop {
 
     /// Records whether a gateway is able to send to the Destination. After a failure it schedules the next probe.
     fn on_probe_result(&mut self, now: Instant, verdict: Verdict) {
-        if verdict == Verdict::Taken {
+        if verdict == Verdict::Accepted {
             (self.probe_at, self.probe_failures) = (None, 0);
         } else {
             self.probe_failures = self.probe_failures.saturating_add(1);
-            self.probe_at = Some(now + wait(self.probe_failures, None));
+            self.probe_at = Some(now + retry_delay(self.probe_failures, None));
         }
     }
 
     /// Logs an Observation that is skipped for good, and counts it in `status.refused`.
     fn record_skipped(&mut self, rejection: Rejection) {
         let count = self.state.refused.as_ref().map_or(0, |it| it.count);
-        warn!(destination = %self.name.join("/"), observation = rejection.title, answer = rejection.answer, "a receiver refuses an Observation, which is skipped");
+        warn!(destination = %self.name.join("/"), observation = rejection.observation, answer = rejection.answer, "a receiver refuses an Observation, which is skipped");
         self.state.refused = Some(Refusals {
             count: count + 1,
-            last: rejection.title,
+            last: rejection.observation,
             answer: rejection.answer.chars().take(2 * ANSWER).collect(),
         });
     }

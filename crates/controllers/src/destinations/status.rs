@@ -6,8 +6,8 @@ use ::delivery::answer::Verdict;
 use ::feed::{Progress, WatchPosition};
 
 use crate::{
-    conditions::{ConditionState, accepted_and_ready, created_at, parse_time, time},
-    observations::{self, IDLE_EVERY},
+    conditions::{ConditionState, accepted_and_ready, created_at, parse_time, to_timestamp},
+    observations::{self, IDLE_STATUS_INTERVAL},
     sources::cursor,
 };
 use api::{Destination, DestinationStatus, destination::Refusals, ingestor::Followed};
@@ -15,7 +15,7 @@ use base::{LogId, Millis};
 
 /// How often a Destination's status records which Observations were sent, while some are being sent. If the gateway
 /// and the core end at once, those sent since the last record are sent again.
-const SENT_EVERY: Duration = Duration::from_secs(5);
+const BUSY_STATUS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reasons in a Destination's condition `Ready` that mean that its receiver failed. They apply until the receiver
 /// accepts a message. It isn't enough that a gateway can send again.
@@ -36,7 +36,7 @@ const fn scope_name(destination: &Destination) -> &'static str {
 pub(super) struct SentUpTo {
     pub(super) progress: Progress,
     /// Creation time of the newest Observation that was read up to `progress`.
-    pub(super) newest: Millis,
+    pub(super) newest_created_at: Millis,
 }
 
 /// State of sending to a Destination. The Destination's status keeps it for the core that owns the bucket next.
@@ -47,7 +47,7 @@ pub(super) struct SendingState {
     pub(super) refused: Option<Refusals>,
     pub(super) sent_up_to: SentUpTo,
     /// Journal of the gateway that sends to the Destination. The bucket's next owner continues with that gateway.
-    pub(super) log: Option<LogId>,
+    pub(super) journal_id: Option<LogId>,
     pub(super) behind_since: Option<Millis>,
     pub(super) accepted: ConditionState,
     pub(super) ready: ConditionState,
@@ -90,11 +90,14 @@ impl SendingState {
         Self {
             receiver_fails: RECEIVER_FAILURES.contains(&&*ready.reason),
             behind_since,
-            sent_up_to: SentUpTo { progress, newest },
+            sent_up_to: SentUpTo {
+                progress,
+                newest_created_at: newest,
+            },
             host: status.to,
             sent: status.sent,
             refused: status.refused,
-            log: cursor::stored_log(source),
+            journal_id: cursor::stored_journal_id(source),
             accepted: ConditionState::ok("AsExpected", "the spec is in force"),
             ready,
         }
@@ -104,7 +107,7 @@ impl SendingState {
     pub(super) fn record_receiver_result(&mut self, verdict: Verdict, reason: &str) {
         let fails = RECEIVER_FAILURES.contains(&reason);
         // Other failures are the gateway's, and leave the receiver's state as it was.
-        if fails || verdict == Verdict::Taken {
+        if fails || verdict == Verdict::Accepted {
             self.receiver_fails = fails;
         }
     }
@@ -120,14 +123,14 @@ impl SendingState {
             sent: self.sent,
             refused: self.refused.clone(),
             source: Some(Followed {
-                log: self.log.map(|log| log.to_string()),
-                behind_since: self.behind_since.map(|at| time(at).to_string()),
+                log: self.journal_id.map(|log| log.to_string()),
+                behind_since: self.behind_since.map(|at| to_timestamp(at).to_string()),
                 // The feed counts a relist as a gap, but a Destination gets the missed Observations from that list.
                 gaps: 0,
                 last_gap: None,
                 ..cursor::followed(&self.sent_up_to.progress, scope_name(destination))
             }),
-            newest: Some(time(self.sent_up_to.newest).to_string()),
+            newest: Some(to_timestamp(self.sent_up_to.newest_created_at).to_string()),
             owner: stored.and_then(|status| status.owner.clone()),
             conditions: accepted_and_ready(&self.accepted, &self.ready, old, generation, now),
         }
@@ -156,9 +159,9 @@ pub(super) fn write_delay(
     Some(if is_urgent || (has_sent && is_chat) {
         Duration::ZERO
     } else if has_sent {
-        SENT_EVERY
+        BUSY_STATUS_INTERVAL
     } else {
-        IDLE_EVERY
+        IDLE_STATUS_INTERVAL
     })
 }
 
@@ -203,7 +206,7 @@ mod tests {
         state.record_receiver_result(Verdict::Failed, "ReceiverFails");
         state.record_receiver_result(Verdict::Failed, "GatewayUnavailable");
         assert!(state.receiver_fails);
-        state.record_receiver_result(Verdict::Taken, "AsExpected");
+        state.record_receiver_result(Verdict::Accepted, "AsExpected");
         assert!(!state.receiver_fails);
     }
 }

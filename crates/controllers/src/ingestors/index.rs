@@ -50,8 +50,8 @@ impl IngestorIndex {
         if let Some(replaced) = &replaced {
             self.remove(replaced);
         }
-        let others = self.paths.add(&ingestor);
-        self.note_change(&uid, others);
+        let same_path_uids = self.paths.add(&ingestor);
+        self.note_change(&uid, same_path_uids);
         self.by_name.insert(name, uid.clone());
         let bucket = self.by_bucket.entry(Bucket::of(&uid)).or_default();
         bucket.insert(uid.clone());
@@ -63,8 +63,8 @@ impl IngestorIndex {
         let Some(ingestor) = self.by_uid.remove(uid) else {
             return;
         };
-        let others = self.paths.remove(&ingestor);
-        self.note_change(uid, others);
+        let same_path_uids = self.paths.remove(&ingestor);
+        self.note_change(uid, same_path_uids);
         self.by_name.remove(&name_of(&ingestor));
         let bucket = Bucket::of(uid);
         if let Some(uids) = self.by_bucket.get_mut(&bucket) {
@@ -76,9 +76,9 @@ impl IngestorIndex {
     }
 
     /// Marks an Ingestor as changed, and also the other Ingestors with the same URL path.
-    fn note_change(&mut self, uid: &IngestorUid, others: Vec<String>) {
+    fn note_change(&mut self, uid: &IngestorUid, same_path_uids: Vec<String>) {
         self.changes.note(uid);
-        for other in others {
+        for other in same_path_uids {
             self.changes.note(&IngestorUid(other.into()));
         }
     }

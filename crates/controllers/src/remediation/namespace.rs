@@ -10,14 +10,14 @@ use super::{
     remediator,
     target::{StepError, retry_delay},
 };
-use crate::{Context, conditions::ConditionState, conditions::time};
+use crate::{Context, conditions::ConditionState, conditions::to_timestamp};
 use api::{RemediationStatus, ZenAgentRemediation, condition::ConditionType, remediation::Phase};
 use base::{IngestorUid, Millis};
 use ops::kube::{
     call::{self, Call},
     failure::Verb,
 };
-use remedy::steps::{Step, next, reason_to_wait, why_ended};
+use remedy::steps::{Step, end_message, next_step, waiting_reason};
 use resources::{
     status::{Target, replace},
     target::Remediator,
@@ -111,7 +111,7 @@ impl NamespaceRemediations {
         let mut wait = IDLE_RESYNC;
         for name in names {
             match self.advance(&name).await {
-                Ok(next) => wait = wait.min(next),
+                Ok(next_due_in) => wait = wait.min(next_due_in),
                 // A write has an unknown result. The others wait for the relist, since limits count stored statuses.
                 Err(relist_after) => return relist_after,
             }
@@ -134,7 +134,7 @@ impl NamespaceRemediations {
             {
                 return Ok(until.since(now));
             }
-            let step = next(remediation, now);
+            let step = next_step(remediation, now);
             if let Step::Wait(until) = step {
                 return Ok(until.since(now));
             }
@@ -203,7 +203,8 @@ impl StepRunner<'_> {
                 result => result,
             },
             Step::End(phase) => {
-                let ready = ConditionState::ok(phase.as_str(), why_ended(self.remediation, phase));
+                let ready =
+                    ConditionState::ok(phase.as_str(), end_message(self.remediation, phase));
                 self.write_status(ready, self.ended_status(phase)).await
             }
             Step::Remove => self.delete_remediation().await,
@@ -216,7 +217,7 @@ impl StepRunner<'_> {
         let result = match error {
             StepError::Permanent(refusal) => {
                 let mut status = self.ended_status(Phase::Failed);
-                status.target = Some(self.target_title());
+                status.target = Some(self.target_kind_and_name());
                 let ready = ConditionState::not_ok(refusal.reason, refusal.message);
                 self.write_status(ready, status).await
             }
@@ -288,7 +289,7 @@ impl StepRunner<'_> {
 
     /// Writes into the status why the remediation can't go on yet.
     pub(super) async fn write_waiting(&self, reason: &'static str, message: String) -> StepResult {
-        let ready = ConditionState::not_ok(reason_to_wait(self.remediation, reason), message);
+        let ready = ConditionState::not_ok(waiting_reason(self.remediation, reason), message);
         self.write_status(ready, self.stored_status()).await
     }
 
@@ -319,10 +320,10 @@ impl StepRunner<'_> {
 
     /// Returns the current time in the format of statuses.
     pub(super) fn now_as_text(&self) -> String {
-        time(self.context.clock.now()).to_string()
+        to_timestamp(self.context.clock.now()).to_string()
     }
 
-    pub(super) fn target_title(&self) -> String {
+    pub(super) fn target_kind_and_name(&self) -> String {
         let target = &self.remediation.spec.target;
         format!("{}/{}", target.kind, target.name)
     }

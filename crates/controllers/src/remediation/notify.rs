@@ -27,11 +27,11 @@ impl StepRunner<'_> {
     /// Nobody is notified while the reason is `BY_RULE`: the rule may still approve the remediation by itself.
     pub(super) async fn notify(&self, new: &RemediationStatus) -> Result<(), StepError> {
         let old = self.stored_status();
-        let is_news = new.phase != old.phase
+        let has_changed = new.phase != old.phase
             || new.phase == Some(Phase::Proposed)
                 && (new.plan != old.plan || ready_reason(&old) == BY_RULE);
         let event = new.phase.and_then(event_type_and_severity);
-        let Some((event, severity)) = event.filter(|_| is_news && ready_reason(new) != BY_RULE)
+        let Some((event, severity)) = event.filter(|_| has_changed && ready_reason(new) != BY_RULE)
         else {
             return Ok(());
         };

@@ -16,7 +16,7 @@ use super::{remediator, target::retry_delay};
 use crate::{
     Context,
     conditions::{ConditionState, accepted_and_ready},
-    observations::{self, IDLE_EVERY},
+    observations::{self, IDLE_STATUS_INTERVAL},
     sources::cursor,
 };
 use api::{
@@ -38,7 +38,7 @@ use resources::{
 };
 
 /// How often a rule's status is updated if only counts have changed, such as that of the created remediations.
-const COUNTS_EVERY: Duration = Duration::from_secs(5);
+const COUNTS_WRITE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How often to check whether the status of a `RemediationRule` has to be written.
 const POLL_EVERY: Duration = Duration::from_secs(1);
@@ -54,7 +54,7 @@ struct RuleLoop {
     /// It has the type of Ingestors' UIDs, since it determines the bucket in the same way.
     namespace_uid: IngestorUid,
     /// The rule as it was last read or written.
-    stored: RemediationRule,
+    rule: RemediationRule,
     /// Compiled expressions of the rule, or the reason why they don't compile.
     compiled: Result<Rule, String>,
     status: RemediationRuleStatus,
@@ -102,7 +102,7 @@ pub(super) async fn run(
         status_before_batch: None,
         last_failure: None,
         written_at: now,
-        stored,
+        rule: stored,
     };
     loop {
         rule_loop.write_status_if_due().await;
@@ -156,8 +156,8 @@ impl RuleLoop {
     /// Creates a remediation or a Job for each Observation that matches the rule. Its name follows from the
     /// Observation, so that another core that sees the same Observations creates none twice.
     async fn apply_to(&mut self, objects: Vec<Object>) {
-        let mut cached = None;
-        let run = self.stored.spec.action.run.clone();
+        let mut cached_remediations = None;
+        let run = self.rule.spec.action.run.clone();
         // A Job runs in the rule's namespace, whatever the event is about.
         let is_cluster_wide = run.is_some() || self.is_cluster_wide().await;
         for object in objects {
@@ -173,7 +173,7 @@ impl RuleLoop {
                     .await;
                 continue;
             }
-            let mut remediations = match cached.take() {
+            let mut remediations = match cached_remediations.take() {
                 Some(remediations) => remediations,
                 None => self.list_remediations().await,
             };
@@ -182,12 +182,12 @@ impl RuleLoop {
             if remediations.iter().any(|it| it.name_any() == name) {
                 // A previous owner created the remediation, and stopped before it stored the count.
                 self.status.made += 1;
-            } else if rules::has_room(&self.stored, &target, remediations.iter(), now) {
+            } else if rules::may_create(&self.rule, &target, remediations.iter(), now) {
                 remediations.extend(self.create_remediation(name, &observation, target).await);
             } else {
                 self.status.passed_over += 1;
             }
-            cached = Some(remediations);
+            cached_remediations = Some(remediations);
         }
     }
 
@@ -197,7 +197,7 @@ impl RuleLoop {
         if let Some(known) = self.is_cluster_wide {
             return known;
         }
-        let target = &self.stored.spec.target;
+        let target = &self.rule.spec.target;
         let kind_only = ChangeTarget {
             api_version: target.api_version.clone(),
             kind: target.kind.clone(),
@@ -224,10 +224,10 @@ impl RuleLoop {
     ) -> Option<ChangeTarget> {
         let meta = &observation.metadata;
         let observed_at = meta.creation_timestamp.as_ref()?.0;
-        let rule_created_at = self.stored.metadata.creation_timestamp.as_ref()?.0;
+        let rule_created_at = self.rule.metadata.creation_timestamp.as_ref()?.0;
         let is_old = Millis(observed_at.as_millisecond()).plus(MAX_AGE) < self.context.now().wall;
         // A rule that runs Jobs keeps an old Observation here, so that it is counted as passed over later.
-        if observed_at < rule_created_at || is_old && self.stored.spec.action.run.is_none() {
+        if observed_at < rule_created_at || is_old && self.rule.spec.action.run.is_none() {
             return None;
         }
         let uid = meta.annotations.as_ref()?.get(INGESTOR_UID)?;
@@ -235,7 +235,7 @@ impl RuleLoop {
             return None;
         }
         let rule = self.compiled.as_ref().ok()?;
-        match rule.target(&self.stored, &observation.spec, is_cluster_wide) {
+        match rule.target(&self.rule, &observation.spec, is_cluster_wide) {
             Ok(target) => target,
             Err(why) => {
                 self.record_failure(observation, &why);
@@ -252,7 +252,7 @@ impl RuleLoop {
 
     /// Returns the current UID of the rule's Ingestor; `None` if there is no such Ingestor.
     fn ingestor_uid(&self) -> Option<IngestorUid> {
-        let (rule, ingestors) = (&self.stored, self.context.ingestors.all());
+        let (rule, ingestors) = (&self.rule, self.context.ingestors.all());
         let (uid, _) = ingestors.into_iter().find(|(_, ingestor)| {
             ingestor.metadata.namespace == rule.metadata.namespace
                 && ingestor.metadata.name.as_ref() == Some(&rule.spec.matches.ingestor)
@@ -262,7 +262,7 @@ impl RuleLoop {
 
     /// Lists the remediations in the rule's namespace, and retries until that succeeds.
     async fn list_remediations(&mut self) -> Vec<ZenAgentRemediation> {
-        let namespace = self.stored.namespace().unwrap_or_default();
+        let namespace = self.rule.namespace().unwrap_or_default();
         loop {
             match call::list(&self.context.client, &namespace).await {
                 Ok(all) => return all,
@@ -279,8 +279,8 @@ impl RuleLoop {
     /// Derives the name of the remediation or Job from the rule and the Observation's UID, so that all cores agree.
     fn name_for(&self, observation: &Observation) -> String {
         let rule = Identity {
-            uid: self.stored.uid().unwrap_or_default(),
-            name: self.stored.name_any(),
+            uid: self.rule.uid().unwrap_or_default(),
+            name: self.rule.name_any(),
             namespace: String::new(),
             namespace_uid: String::new(),
         };
@@ -294,8 +294,8 @@ impl RuleLoop {
         observation: &Observation,
         target: ChangeTarget,
     ) -> Option<ZenAgentRemediation> {
-        let meta = &self.stored.metadata;
-        let remediation = rules::remediation(&name, &self.stored, target, &observation.spec);
+        let meta = &self.rule.metadata;
+        let remediation = rules::remediation(&name, &self.rule, target, &observation.spec);
         let path = ZenAgentRemediation::url_path(&(), meta.namespace.as_deref());
         let uri = format!("{path}?fieldManager={FIELD_MANAGER}");
         let body = serde_json::to_vec(&remediation).unwrap_or_default();
@@ -327,9 +327,9 @@ impl RuleLoop {
         let now = self.context.now();
         let counts = self.status_before_batch.as_ref().unwrap_or(&self.status);
         let mut status = counts.clone();
-        let generation = self.stored.metadata.generation;
+        let generation = self.rule.metadata.generation;
         let (accepted, ready) = self.conditions();
-        let old = self.stored.status.as_ref();
+        let old = self.rule.status.as_ref();
         let conditions = old.map_or(&[][..], |status| &status.conditions);
         status.conditions = accepted_and_ready(&accepted, &ready, conditions, generation, now.wall);
         status.observed_generation = generation;
@@ -342,24 +342,24 @@ impl RuleLoop {
             // A changed message alone isn't urgent: it may name each new Observation.
             Some(old) if !have_same_reasons(&old.conditions, &status.conditions) => Duration::ZERO,
             None => Duration::ZERO,
-            Some(old) if count(old) != count(&status) => COUNTS_EVERY,
-            Some(_) => IDLE_EVERY,
+            Some(old) if count(old) != count(&status) => COUNTS_WRITE_INTERVAL,
+            Some(_) => IDLE_STATUS_INTERVAL,
         };
         let owner = self.context.status_owner(&self.namespace_uid);
         let Some(owner) = owner.filter(|_| now.instant >= self.written_at + wait) else {
             return;
         };
-        let target = Target::of(&self.stored.metadata);
+        let target = Target::of(&self.rule.metadata);
         let client = &self.context.client;
         match replace_or_get(client, &target, &owner, (old, &status)).await {
-            Ok(stored) => (self.stored, self.written_at) = (stored, now.instant),
+            Ok(stored) => (self.rule, self.written_at) = (stored, now.instant),
             Err(failure) => Self::back_off("write its status", &failure).await,
         }
     }
 
     /// Returns the rule's conditions `Accepted` and `Ready`.
     fn conditions(&self) -> (ConditionState, ConditionState) {
-        let ingestor = &self.stored.spec.matches.ingestor;
+        let ingestor = &self.rule.spec.matches.ingestor;
         let accepted = match &self.compiled {
             Err(why) => ConditionState::not_ok("InvalidExpression", why.as_str()),
             Ok(_) if self.ingestor_uid().is_none() => {
@@ -368,7 +368,7 @@ impl RuleLoop {
             }
             Ok(_) => ConditionState::ok("AsExpected", "the spec is in force"),
         };
-        let feed_state = self.informer.feed.standing();
+        let feed_state = self.informer.feed.state();
         let ready = match (feed_state, &self.job_blocker, &self.last_failure) {
             _ if accepted.is_true == Some(false) => accepted.clone(),
             (FeedState::Stands(Trouble::Forbidden(verb)), ..) => {

@@ -18,7 +18,7 @@ use ops::kube::call;
 use remedy::{
     hidden, plan,
     rules::check_automatic_approval,
-    steps::{BY_RULE, is_busy},
+    steps::{BY_RULE, is_target_busy},
     verify,
 };
 
@@ -29,7 +29,7 @@ const VERIFY_EVERY: Duration = Duration::from_secs(1);
 const BUSY_RETRY: Duration = Duration::from_secs(1);
 
 /// Time within which a remediation's change must have helped, if the remediation doesn't set one.
-const DEFAULT_WITHIN: Duration = Duration::from_mins(10);
+const DEFAULT_VERIFY_TIMEOUT: Duration = Duration::from_mins(10);
 
 impl StepRunner<'_> {
     /// Writes the planned change into the status. `reason` and `why` say why somebody has to approve it.
@@ -51,7 +51,7 @@ impl StepRunner<'_> {
             status.observed_generation = self.remediation.metadata.generation;
         }
         status.phase = Some(phase);
-        status.target = Some(self.target_title());
+        status.target = Some(self.target_kind_and_name());
         status.changes = hidden::redact(&plan.changes);
         status.change = Some(plan::summarize(&spec.action, &status.changes));
         status.plan = Some(plan.digest.clone());
@@ -107,7 +107,7 @@ impl StepRunner<'_> {
         require_approval_policy(&self.context.client, &self.remediation.metadata).await?;
         let plan = self.plan_change().await?;
         let approval = approver.map(|approver| format!("{approver} has approved it"));
-        if is_busy(uid_of(&plan.object), self.siblings.values()) {
+        if is_target_busy(uid_of(&plan.object), self.siblings.values()) {
             if let Some(approval) = approval {
                 let why =
                     format!("{approval}, and it waits for another remediation of the same object");
@@ -168,25 +168,27 @@ impl StepRunner<'_> {
     pub(super) async fn verify(&self) -> StepResult {
         let spec = &self.remediation.spec;
         let target = self.find_target().await?;
-        let helped = match self.read_target(&target).await {
-            Ok(object) => has_helped(spec, object.as_ref()),
+        let worked = match self.read_target(&target).await {
+            Ok(object) => has_worked(spec, object.as_ref()),
             Err(StepError::Blocked(refusal)) => Err(refusal.message),
             Err(error) => return Err(error),
         };
         let title = target.title;
-        if helped == Ok(true) {
+        if worked == Ok(true) {
             let ready = ConditionState::ok("AsExpected", format!("{title} is as it should be"));
             let status = self.ended_status(Phase::Succeeded);
             return self.write_status(ready, status).await;
         }
         let within = spec.verify.as_ref().map(|it| duration::parse(&it.within));
-        let within = within.and_then(Result::ok).unwrap_or(DEFAULT_WITHIN);
-        let changed_at = remedy::steps::time(self.stored_status().changed_at.as_ref());
+        let within = within
+            .and_then(Result::ok)
+            .unwrap_or(DEFAULT_VERIFY_TIMEOUT);
+        let changed_at = remedy::steps::parse_time(self.stored_status().changed_at.as_ref());
         if changed_at.unwrap_or_default().plus(within) > self.context.clock.now() {
             return Ok(StepOutcome::RetryAfter(VERIFY_EVERY));
         }
         let within = duration::format(within);
-        let error = helped.map_or_else(|error| format!(": {error}"), |_| String::new());
+        let error = worked.map_or_else(|error| format!(": {error}"), |_| String::new());
         let why = format!("{title} is changed, but not as it should be within {within}{error}");
         let ready = ConditionState::not_ok("NotVerified", why);
         self.write_status(ready, self.ended_status(Phase::Failed))
@@ -220,17 +222,17 @@ impl StepRunner<'_> {
         };
         let undo = plan::plan_undo(&changes, &object);
         let mark = format!("{uid}/undone");
-        if plan::mark(&object) != Some(&mark) {
+        if plan::applied_mark(&object) != Some(&mark) {
             let patch = plan::with_precondition_and_mark(undo.patch, &object, &mark);
             let dry_run = false;
             let patched = self.remediator.patch(&target, &patch, dry_run).await;
             patched.map_err(|failure| self.classify_failure(failure, &target))?;
             info!(remediation = %self.full_name(), target = target.title, "a remediation is undone");
         }
-        let why = if undo.others.is_empty() {
+        let why = if undo.conflicts.is_empty() {
             "every value is as it was before".to_owned()
         } else {
-            let paths = undo.others.join(", ");
+            let paths = undo.conflicts.join(", ");
             format!("somebody else has changed these values since, and they stay: {paths}")
         };
         let ready = ConditionState::ok("Undone", why);
@@ -241,13 +243,13 @@ impl StepRunner<'_> {
 
 /// Returns whether a remediation has worked: a deleted target is gone, `verify` is true, or a restart has rolled out.
 /// A patch without `verify` always counts. The error says why the result isn't known.
-fn has_helped(spec: &ZenAgentRemediationSpec, object: Option<&Value>) -> Result<bool, String> {
+fn has_worked(spec: &ZenAgentRemediationSpec, object: Option<&Value>) -> Result<bool, String> {
     match (object, &spec.verify) {
         (None, _) if spec.action.delete.is_some() => Ok(true),
         (None, _) => Err("it is gone".to_owned()),
         (Some(object), Some(verify)) => {
             let program = verify::compile(verify).map_err(|error| error.to_string())?;
-            verify::holds(&program, object)
+            verify::evaluate(&program, object)
         }
         (Some(object), None) if spec.action.restart.is_some() => Ok(verify::is_rolled_out(object)),
         (Some(_), None) => Ok(spec.action.patch.is_some()),

@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 
 use feed::{
     Following, Initial, List, Missed, Progress, Scope, WatchPosition,
-    tails::{Container, Last, Lines, Mark},
+    tails::{Container, LineCursor, Mark, TailsProgress},
 };
 use sha2::{Digest as _, Sha256};
 
-use crate::conditions::{parse_time, time};
+use crate::conditions::{parse_time, to_timestamp};
 use api::{
     Ingestor,
-    ingestor::{self, Followed, Gap, Informer, Inside, LastLine, Listed, LoggedLines},
+    ingestor::{self, ClusterSource, Followed, Gap, Informer, LastLine, Listed, LoggedLines},
 };
 use base::{LogId, Millis};
 
 /// Returns the digest of an Ingestor's settings about the objects or logs that it follows. A stored reading
 /// position is valid only for the settings with which it was reached.
 #[must_use]
-pub fn digest(source: Inside<'_>) -> String {
+pub fn digest(source: ClusterSource<'_>) -> String {
     // Serialization leaves out fields with default values, so that a field added in a later release changes no digest.
     let text = serde_json::to_vec(&source).unwrap_or_default();
     let digest = Sha256::digest(&text);
@@ -74,7 +74,7 @@ const fn missed_to_status(missed: Missed) -> ingestor::Missed {
 }
 
 /// Parses from `status.source` the id of the journal whose gateway was last used.
-pub(crate) fn stored_log(followed: Option<&Followed>) -> Option<LogId> {
+pub(crate) fn stored_journal_id(followed: Option<&Followed>) -> Option<LogId> {
     let log = followed?.log.as_deref()?;
     u32::from_str_radix(log, 16).ok().map(LogId)
 }
@@ -107,7 +107,7 @@ pub fn progress(followed: Option<&Followed>, digest: &str) -> Progress {
 /// Returns since when an Ingestor's source lags behind, by its status. `None`: it doesn't, or the status was written
 /// for other settings (`followed.of` isn't their current `digest`).
 #[must_use]
-pub fn behind(ingestor: &Ingestor, digest: &str) -> Option<Millis> {
+pub fn behind_since(ingestor: &Ingestor, digest: &str) -> Option<Millis> {
     let followed = ingestor.status.as_ref()?.source.as_ref();
     let followed = followed.filter(|followed| followed.of == digest)?;
     followed.behind_since.as_deref().and_then(parse_time)
@@ -125,7 +125,7 @@ fn gap_from_status(followed: &Followed) -> Option<feed::Gap> {
 /// Parses the cursor of a source of log lines from `status.source`. `None`: there is none, or it was stored for other
 /// settings (`followed.of` isn't their current `digest`), so that reading begins anew.
 #[must_use]
-pub fn lines(followed: Option<&Followed>, digest: &str) -> Option<Lines> {
+pub fn lines(followed: Option<&Followed>, digest: &str) -> Option<TailsProgress> {
     let followed = followed.filter(|followed| followed.of == digest)?;
     let logged = followed.lines.as_ref()?;
     let last = logged.last.iter().filter_map(|line| {
@@ -139,7 +139,7 @@ pub fn lines(followed: Option<&Followed>, digest: &str) -> Option<Lines> {
             number: line.number,
         };
         let restarts = line.restarts;
-        Some((container, Last { restarts, mark }))
+        Some((container, LineCursor { restarts, mark }))
     });
     let ended = logged.ended.iter().filter_map(|text| {
         let (container, restarts) = text.rsplit_once('/')?;
@@ -147,7 +147,7 @@ pub fn lines(followed: Option<&Followed>, digest: &str) -> Option<Lines> {
         let (pod, name) = (pod.into(), name.into());
         Some((Container { pod, name }, restarts.parse().ok()?))
     });
-    Some(Lines {
+    Some(TailsProgress {
         since: parse_time(&logged.since)?,
         last: last.collect(),
         ended: ended.collect(),
@@ -160,8 +160,8 @@ pub fn lines(followed: Option<&Followed>, digest: &str) -> Option<Lines> {
 /// Returns the cursor of a new source of log lines, which begins with the lines from `now` on. The time is rounded
 /// down to the second, as a status keeps it.
 #[must_use]
-pub const fn beginning(now: Millis) -> Lines {
-    Lines {
+pub const fn new_log_cursor(now: Millis) -> TailsProgress {
+    TailsProgress {
         since: Millis(now.0 - now.0.rem_euclid(1_000)),
         last: BTreeMap::new(),
         ended: BTreeMap::new(),
@@ -173,7 +173,7 @@ pub const fn beginning(now: Millis) -> Lines {
 
 /// Returns a time, given in nanoseconds since 1970, as text for a status.
 #[must_use]
-pub fn nanos(nanos: i64) -> String {
+pub fn format_nanos(nanos: i64) -> String {
     let time = jiff::Timestamp::from_nanosecond(i128::from(nanos));
     time.unwrap_or_default().to_string()
 }
@@ -185,19 +185,19 @@ fn saturating_i64(count: u64) -> i64 {
 fn gap_to_status(gap: &feed::Gap) -> Gap {
     Gap {
         missed: missed_to_status(gap.missed),
-        since: time(gap.since).to_string(),
-        until: time(gap.until).to_string(),
+        since: to_timestamp(gap.since).to_string(),
+        until: to_timestamp(gap.until).to_string(),
     }
 }
 
 /// Converts the cursor of a source of log lines to `status.source`. `digest` identifies the source's settings.
 #[must_use]
-pub fn followed_lines(lines: &Lines, digest: &str) -> Followed {
+pub fn followed_lines(lines: &TailsProgress, digest: &str) -> Followed {
     let last = lines.last.iter().map(|(container, last)| LastLine {
         pod: container.pod.to_string(),
         container: container.name.to_string(),
         restarts: last.restarts,
-        time: nanos(last.mark.nanos),
+        time: format_nanos(last.mark.nanos),
         number: last.mark.number,
     });
     let ended = lines.ended.iter();
@@ -205,7 +205,7 @@ pub fn followed_lines(lines: &Lines, digest: &str) -> Followed {
     Followed {
         of: digest.to_owned(),
         lines: Some(LoggedLines {
-            since: time(lines.since).to_string(),
+            since: to_timestamp(lines.since).to_string(),
             last: last.collect(),
             ended: ended.collect(),
         }),
@@ -235,7 +235,7 @@ pub fn followed(progress: &Progress, digest: &str) -> Followed {
     Followed {
         of: digest.to_owned(),
         version: text(version),
-        time: progress.time.map(|at| time(at).to_string()),
+        time: progress.time.map(|at| to_timestamp(at).to_string()),
         list,
         seen: saturating_i64(progress.told),
         gaps: saturating_i64(progress.gaps),
@@ -246,12 +246,19 @@ pub fn followed(progress: &Progress, digest: &str) -> Followed {
 
 /// Returns whether the status (`stored`) already has the `reported` cursor, for the same digest of settings (`of`).
 #[must_use]
-pub fn is_kept(reported: &Followed, stored: Option<&Followed>) -> bool {
+pub fn is_stored(reported: &Followed, stored: Option<&Followed>) -> bool {
     stored.is_some_and(|stored| {
         (&stored.of, &stored.version) == (&reported.of, &reported.version)
             && (&stored.list, &stored.lines) == (&reported.list, &reported.lines)
     })
 }
+
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    behind_since as behind, format_nanos as nanos, is_stored as is_kept,
+    new_log_cursor as beginning,
+};
 
 #[cfg(test)]
 mod tests {
@@ -296,9 +303,9 @@ mod tests {
                 seen: 13,
                 ..stored.clone()
             };
-            assert!(is_kept(&counted, Some(&stored)));
-            assert!(!is_kept(&followed(&progress, "b"), Some(&stored)));
-            assert!(!is_kept(&stored, None));
+            assert!(is_stored(&counted, Some(&stored)));
+            assert!(!is_stored(&followed(&progress, "b"), Some(&stored)));
+            assert!(!is_stored(&stored, None));
         }
         assert_eq!(progress(None, "a"), Progress::default());
     }
@@ -311,22 +318,22 @@ mod tests {
         };
         let (nanos, number) = (1_767_225_600_123_456_789, 3);
         let mark = Mark { nanos, number };
-        let lines = Lines {
-            last: [(container("a"), Last { restarts: 2, mark })].into(),
+        let lines = TailsProgress {
+            last: [(container("a"), LineCursor { restarts: 2, mark })].into(),
             ended: [(container("b"), 1)].into(),
             told: 9,
-            ..beginning(Millis(1_767_225_600_999))
+            ..new_log_cursor(Millis(1_767_225_600_999))
         };
         let stored = followed_lines(&lines, "a");
         assert_eq!(super::lines(Some(&stored), "a"), Some(lines));
         assert_eq!(super::lines(Some(&stored), "b"), None);
-        let empty = followed_lines(&beginning(Millis(0)), "a");
-        assert!(!is_kept(&stored, Some(&empty)));
+        let empty = followed_lines(&new_log_cursor(Millis(0)), "a");
+        assert!(!is_stored(&stored, Some(&empty)));
     }
 
     #[test]
     fn another_field_is_another_source() {
-        let digest = |fields| digest(Inside::Objects(&informer(fields)));
+        let digest = |fields| digest(ClusterSource::Objects(&informer(fields)));
         let plain = digest(json!({}));
         assert_eq!(plain, digest(json!({ "initial": "Skip", "group": "" })));
         for other in [

@@ -41,7 +41,7 @@ impl SourceGauges {
     fn rank(&self) -> impl Ord + use<> {
         // Gaps that only lost intermediate versions don't count: the newest version of each object was delivered.
         let missed = self.missed.iter();
-        let missed = missed.filter(|(what, _)| **what != Missed::Replaced);
+        let missed = missed.filter(|(cause, _)| **cause != Missed::Replaced);
         let missed = missed.map(|(_, at)| at.0).max();
         Reverse((self.behind_since.map(Reverse), missed, self.seen))
     }

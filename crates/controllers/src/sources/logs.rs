@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use feed::{
     Feed, FeedState, Missed, Now, Progress, Trouble,
-    tails::{Container, Lines as LogProgress, Tails, Unread},
+    tails::{Container, LogError, Tails, TailsProgress as LogProgress},
 };
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use kube::client::Body;
@@ -16,9 +16,9 @@ type NextLine = Result<Option<BytesMut>, lines::Error>;
 
 /// Result of opening, reading or checking the log of a container.
 pub(super) enum LogEvent {
-    Opened(Container, Result<Lines<Body>, Unread>),
+    Opened(Container, Result<Lines<Body>, LogError>),
     Line(Container, Lines<Body>, NextLine),
-    Probed(Result<(), Unread>),
+    Probed(Result<(), LogError>),
 }
 
 pub(super) struct Logs {
@@ -38,7 +38,7 @@ impl Logs {
     }
 
     /// Applies the changes of Pods from `feed`, opens the container logs that are due, and starts a due RBAC check.
-    pub(super) fn follow(&mut self, feed: &mut Feed, now: Now) {
+    pub(super) fn reconcile(&mut self, feed: &mut Feed, now: Now) {
         while let Some(pods) = feed.take_batch() {
             self.tails.update_pods(now, &pods);
             feed.on_appended(now, 0);
@@ -49,8 +49,8 @@ impl Logs {
             *feed = Feed::new(cursor::PODS, Progress::default());
             self.tails.relist_pods();
         }
-        match feed.standing() {
-            FeedState::Follows => self.tails.pod_list_complete(now),
+        match feed.state() {
+            FeedState::Follows => self.tails.finish_pod_list(now),
             // A source that loses the right to list or watch Pods also closes their open logs.
             FeedState::Stands(Trouble::Forbidden(_)) if !self.pending.is_empty() => {
                 self.on_denied(now);
@@ -93,15 +93,17 @@ impl Logs {
                 self.tails.on_log_opened(&container);
                 self.read_next_line(container, lines);
             }
-            LogEvent::Opened(_, Err(Unread::Denied)) | LogEvent::Probed(Err(Unread::Denied)) => {
+            LogEvent::Opened(_, Err(LogError::Denied))
+            | LogEvent::Probed(Err(LogError::Denied)) => {
                 self.on_denied(now);
             }
             LogEvent::Opened(container, Err(why)) => {
                 self.tails.on_log_failed(now, &container, why, jitter);
             }
             LogEvent::Line(container, lines, Ok(Some(line))) => {
-                let is_cut = lines.is_cut();
-                self.tails.on_line(now, &container, &line.freeze(), is_cut);
+                let is_truncated = lines.is_cut();
+                self.tails
+                    .on_line(now, &container, &line.freeze(), is_truncated);
                 self.read_next_line(container, lines);
             }
             LogEvent::Line(container, _, Ok(None)) => {
@@ -109,7 +111,7 @@ impl Logs {
             }
             LogEvent::Line(container, _, Err(_broken)) => {
                 self.tails
-                    .on_log_failed(now, &container, Unread::Lost, jitter);
+                    .on_log_failed(now, &container, LogError::Lost, jitter);
             }
             LogEvent::Probed(_) => {}
         }

@@ -86,7 +86,7 @@ impl Metrics {
 
     /// Counts events that a journal has stored, made of changed objects or log lines. `latency` is the time since the
     /// first of these changes was read from the API server.
-    pub fn taken(&self, counts: BatchCounts, latency: Duration) {
+    pub fn record_append(&self, counts: BatchCounts, latency: Duration) {
         self.count_events(counts);
         self.append_seconds.observe(latency.as_secs_f64());
     }
@@ -102,7 +102,19 @@ impl Metrics {
     }
 
     /// Counts a gap, which is a period in which a source may have missed changes.
-    pub fn missed(&self, missed: Missed) {
+    pub fn count_gap(&self, missed: Missed) {
         self.gaps.with_label_values(&[label(missed)]).inc();
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Metrics {
+    pub fn taken(&self, counts: BatchCounts, latency: Duration) {
+        self.record_append(counts, latency);
+    }
+
+    pub fn missed(&self, missed: Missed) {
+        self.count_gap(missed);
     }
 }

@@ -5,11 +5,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use feed::{FeedState, Gap, Now, Progress, tails::Lines};
+use feed::{FeedState, Gap, Now, Progress, tails::TailsProgress};
 use tokio_util::sync::CancellationToken;
 
 use super::{SourceState, Sources, cursor, ingestor_metrics::SourceGauges};
-use crate::{conditions::time, observations::IDLE_EVERY};
+use crate::{conditions::to_timestamp, observations::IDLE_STATUS_INTERVAL};
 use api::{Ingestor, ingestor::Followed};
 use base::{IngestorUid, LogId, Millis};
 
@@ -24,7 +24,7 @@ const REPORT_EVERY: Duration = Duration::from_millis(200);
 #[derive(Clone, Copy, Debug)]
 pub(super) enum SourceProgress<'a> {
     Objects(&'a Progress),
-    Lines(&'a Lines),
+    Lines(&'a TailsProgress),
 }
 
 /// A look at the source's progress: when, how many events it had sent by then, and to which journal.
@@ -50,7 +50,7 @@ pub(super) struct Reporter {
     /// Since when changes are read late, if that began while another core read them and hasn't ended since.
     inherited_behind_since: Option<Millis>,
     counts_as_behind: bool,
-    gaps: u64,
+    gap_count: u64,
     gauges: SourceGauges,
     /// Cancelled when the source is stopped.
     stop: CancellationToken,
@@ -85,7 +85,7 @@ impl Reporter {
         sources: Arc<Sources>,
         uid: &IngestorUid,
         (ingestor, digest): (&Ingestor, &str),
-        (gaps, gap): (u64, Option<Gap>),
+        (gap_count, last_gap): (u64, Option<Gap>),
         now: Instant,
         stop: CancellationToken,
     ) -> Self {
@@ -100,14 +100,17 @@ impl Reporter {
             last_check: None,
             has_unreported_events: false,
             behind_since: None,
-            inherited_behind_since: cursor::behind(ingestor, digest),
+            inherited_behind_since: cursor::behind_since(ingestor, digest),
             counts_as_behind: false,
-            gaps,
+            gap_count,
             stop,
             gauges: SourceGauges {
                 namespace: name(&meta.namespace),
                 ingestor: name(&meta.name),
-                missed: gap.map(|gap| (gap.missed, gap.until)).into_iter().collect(),
+                missed: last_gap
+                    .map(|gap| (gap.missed, gap.until))
+                    .into_iter()
+                    .collect(),
                 ..SourceGauges::default()
             },
         }
@@ -124,7 +127,7 @@ impl Reporter {
 
     /// Returns whether the Ingestor's status (`stored`) already has the source's current cursor.
     pub(super) fn is_stored(&self, stored: Option<&Followed>) -> bool {
-        let is_in_status = |state: &SourceState| cursor::is_kept(&state.followed, stored);
+        let is_in_status = |state: &SourceState| cursor::is_stored(&state.followed, stored);
         !self.has_unreported_events && self.published.as_ref().is_some_and(is_in_status)
     }
 
@@ -139,28 +142,28 @@ impl Reporter {
         let begin = || (instant_of(now, wall), wall);
         let (since, wall) = *self.behind_since.get_or_insert_with(begin);
         let duration = now.instant.saturating_duration_since(since);
-        (duration >= BEHIND_AFTER).then(|| time(wall).to_string())
+        (duration >= BEHIND_AFTER).then(|| to_timestamp(wall).to_string())
     }
 
     /// Counts new periods with missed changes in the metrics, which also show when the last period ended.
-    fn count_gaps(&mut self, (gaps, gap): (u64, Option<Gap>)) {
+    fn count_gaps(&mut self, (gap_count, gap): (u64, Option<Gap>)) {
         if let Some(gap) = gap {
-            if gaps > self.gaps {
-                self.sources.metrics.missed(gap.missed);
+            if gap_count > self.gap_count {
+                self.sources.metrics.count_gap(gap.missed);
             }
             self.gauges.missed.insert(gap.missed, gap.until);
         }
-        self.gaps = gaps;
+        self.gap_count = gap_count;
     }
 
     /// Reports the source's state and progress for the Ingestor's status. A change of state, lag, gaps or journal is
-    /// reported at once. Progress alone is throttled to [`REPORT_EVERY`], and to [`IDLE_EVERY`] if it has no event.
+    /// reported at once. Progress alone is throttled to [`REPORT_EVERY`], and to [`IDLE_STATUS_INTERVAL`] if it has no event.
     pub(super) fn report(
         &mut self,
         now: Now,
         mut feed_state: FeedState,
         progress: SourceProgress<'_>,
-        log: Option<LogId>,
+        journal_id: Option<LogId>,
     ) {
         if feed_state == FeedState::Begins {
             if self.published.is_none() {
@@ -177,12 +180,12 @@ impl Reporter {
             let metrics = &self.sources.metrics;
             metrics.behind.add(if is_behind { 1 } else { -1 });
         }
-        let is_urgent = is_behind != was_behind || progress.gaps().0 != self.gaps;
+        let is_urgent = is_behind != was_behind || progress.gaps().0 != self.gap_count;
         let published_state = self.published.as_ref().map(|published| &published.standing);
         if !is_urgent
             && published_state == Some(&feed_state)
             && let Some(check) = self.last_check
-            && check.log == log
+            && check.log == journal_id
             && now.instant.saturating_duration_since(check.at) < REPORT_EVERY
         {
             self.has_unreported_events = check.events_sent != progress.events_sent();
@@ -192,12 +195,12 @@ impl Reporter {
         self.last_check = Some(Check {
             at,
             events_sent,
-            log,
+            log: journal_id,
         });
         self.has_unreported_events = false;
         self.count_gaps(progress.gaps());
         let followed = Followed {
-            log: log.map(|log| log.to_string()),
+            log: journal_id.map(|log| log.to_string()),
             behind_since,
             ..progress.followed(&self.digest)
         };
@@ -205,17 +208,17 @@ impl Reporter {
         self.publish_if_changed(now.instant, SourceState { followed, standing });
     }
 
-    /// Publishes a state that has changed. A new position alone counts as a change only every [`IDLE_EVERY`].
+    /// Publishes a state that has changed. A new position alone counts as a change only every [`IDLE_STATUS_INTERVAL`].
     fn publish_if_changed(&mut self, now: Instant, mut state: SourceState) {
         if let Some(published) = &self.published {
-            let idle = Followed {
+            let with_old_position = Followed {
                 version: published.followed.version.clone(),
                 time: published.followed.time.clone(),
                 ..state.followed.clone()
             };
-            let is_recent = now.saturating_duration_since(self.published_at) < IDLE_EVERY;
-            if idle == published.followed && is_recent {
-                state.followed = idle;
+            let is_recent = now.saturating_duration_since(self.published_at) < IDLE_STATUS_INTERVAL;
+            if with_old_position == published.followed && is_recent {
+                state.followed = with_old_position;
             }
             if state == *published {
                 return;

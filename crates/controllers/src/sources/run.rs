@@ -19,7 +19,7 @@ use crate::{
     Context, Gateway,
     gateway_choice::{self, GatewayChoice, line_event, object_event},
 };
-use api::{Ingestor, ingestor::Inside};
+use api::{Ingestor, ingestor::ClusterSource};
 use base::{
     IngestorUid, LogId,
     wait::{optional, sleep_until},
@@ -70,7 +70,7 @@ impl Source {
         (ingestor, digest): (&Ingestor, &str),
         stop: CancellationToken,
     ) -> Option<Self> {
-        let source = ingestor.spec.source.inside()?;
+        let source = ingestor.spec.source.in_cluster()?;
         let namespace = ingestor.metadata.namespace.clone()?;
         let client = context.client.clone();
         let core = context.core_account();
@@ -79,17 +79,17 @@ impl Source {
         let status = ingestor.status.as_ref();
         let stored = status.and_then(|status| status.source.as_ref());
         let (feed, logs, has_stored_cursor, gaps) = match source {
-            Inside::Objects(informer) => {
+            ClusterSource::Objects(informer) => {
                 let progress = cursor::progress(stored, digest);
                 let has_stored_cursor = progress != Progress::default();
                 let gaps = (progress.gaps, progress.gap);
                 let feed = Feed::new(cursor::following(informer), progress);
                 (feed, None, has_stored_cursor, gaps)
             }
-            Inside::Lines(wanted) => {
+            ClusterSource::Lines(wanted) => {
                 let lines = cursor::lines(stored, digest);
                 let has_stored_cursor = lines.is_some();
-                let lines = lines.unwrap_or_else(|| cursor::beginning(context.clock.now()));
+                let lines = lines.unwrap_or_else(|| cursor::new_log_cursor(context.clock.now()));
                 let gaps = (lines.gaps, lines.gap);
                 let reader = Reader::new(client.clone(), namespace.clone(), users.clone());
                 let logs = Logs::new(reader, wanted.container.as_deref(), lines);
@@ -105,7 +105,7 @@ impl Source {
             reporter: Reporter::new(Arc::clone(&sources), &uid, spec, gaps, now, stop),
             informer: Informer::new(feed, Objects::new(client, selection, users)),
             logs,
-            gateway_choice: GatewayChoice::new(uid.clone(), cursor::stored_log(stored)),
+            gateway_choice: GatewayChoice::new(uid.clone(), cursor::stored_journal_id(stored)),
             appending: None,
             waiting_batch: None,
             buffered_since: None,
@@ -124,7 +124,7 @@ impl Source {
             // The tick precedes the report, since it marks a watch without changes as established after a while.
             self.informer.feed.on_tick(now.instant);
             if let Some(logs) = &mut self.logs {
-                logs.follow(&mut self.informer.feed, now);
+                logs.reconcile(&mut self.informer.feed, now);
             }
             self.note_buffered_changes(now.instant);
             // The report comes first: the status must have it before events go to another gateway.
@@ -140,10 +140,10 @@ impl Source {
             ];
             let wakeups = wakeups.into_iter().flatten().min();
             let has_room = self.informer.feed.has_room();
-            let reads_logs = logs.is_some_and(|logs| logs.tails.has_room());
+            let has_room_for_lines = logs.is_some_and(|logs| logs.tails.has_room());
             tokio::select! {
                 event = self.informer.next(has_room) => self.on_informer_event(event),
-                event = logs::next(&mut self.logs), if reads_logs => self.on_log_event(event),
+                event = logs::next(&mut self.logs), if has_room_for_lines => self.on_log_event(event),
                 (log, result) = optional(&mut self.appending) => self.on_append_result(log, result),
                 () = sleep_until(&*clock, wakeups) => {}
             }
@@ -197,7 +197,7 @@ impl Source {
                 self.batch_read_at = self.buffered_since.take().unwrap_or(now);
             }
         }
-        let Some((events, since)) = self.waiting_batch.take() else {
+        let Some((events, waiting_since)) = self.waiting_batch.take() else {
             return;
         };
         match self.choose_gateway() {
@@ -209,8 +209,8 @@ impl Source {
                 };
                 self.appending = Some(appending.boxed());
             }
-            Err(_) if now.saturating_duration_since(since) < HOLD_BATCH_FOR => {
-                self.waiting_batch = Some((events, since));
+            Err(_) if now.saturating_duration_since(waiting_since) < HOLD_BATCH_FOR => {
+                self.waiting_batch = Some((events, waiting_since));
             }
             Err(trouble) => self.on_append_failed(trouble),
         }
@@ -228,8 +228,8 @@ impl Source {
         };
         let stored = ingestor.status.as_ref();
         let stored = stored.and_then(|status| status.source.as_ref());
-        let may_move = || self.reporter.is_stored(stored);
-        let gateway = self.gateway_choice.choose(&self.context, may_move)?;
+        let may_fail_over = || self.reporter.is_stored(stored);
+        let gateway = self.gateway_choice.choose(&self.context, may_fail_over)?;
         if !self.has_stored_cursor
             && !gateway_choice::is_up_to_date(&*gateway, &self.uid, &ingestor)
         {
@@ -241,8 +241,8 @@ impl Source {
 
     /// Returns when to check again whether a journal takes the waiting events; `None` if no events wait.
     fn next_gateway_check(&self) -> Option<Instant> {
-        let waits = self.waiting_batch.is_some();
-        waits.then(|| self.context.clock.instant() + GATEWAY_RETRY)
+        let is_waiting = self.waiting_batch.is_some();
+        is_waiting.then(|| self.context.clock.instant() + GATEWAY_RETRY)
     }
 
     fn on_append_result(&mut self, log: LogId, result: Result<BatchCounts, NotTaken>) {
@@ -250,7 +250,7 @@ impl Source {
         match result {
             Ok(counts) => {
                 let latency = now.instant.saturating_duration_since(self.batch_read_at);
-                self.sources.metrics.taken(counts, latency);
+                self.sources.metrics.record_append(counts, latency);
                 if counts.too_large > 0 {
                     warn!(ingestor = %self.uid, events = counts.too_large, "objects or lines are larger than an event may be, and are left out");
                 }
@@ -283,13 +283,13 @@ impl Source {
 
     /// Reports the state and progress of the source for the Ingestor's status and the metrics.
     fn report(&mut self) {
-        let mut state = self.informer.feed.standing();
+        let mut state = self.informer.feed.state();
         let mut progress = SourceProgress::Objects(self.informer.feed.progress());
         if let Some(logs) = &self.logs {
             progress = SourceProgress::Lines(logs.tails.progress());
             // The state of the logs counts once the Pods are known.
             if state == FeedState::Follows {
-                state = logs.tails.standing();
+                state = logs.tails.state();
             }
         }
         let (now, log) = (self.context.now(), self.gateway_choice.log());
@@ -298,7 +298,7 @@ impl Source {
 }
 
 /// Returns which Kubernetes objects to request from the API server for an Ingestor that follows objects or logs.
-fn selector(source: Inside<'_>, namespace: String) -> Which {
+fn selector(source: ClusterSource<'_>, namespace: String) -> Which {
     let watched = source.watched();
     Which {
         group: watched.group.to_owned(),

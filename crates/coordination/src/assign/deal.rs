@@ -11,19 +11,19 @@ use base::Bucket;
 const BOUND_PERCENT: u128 = 110;
 
 #[derive(Debug)]
-pub(super) struct Deal<'a> {
+pub(super) struct Assigner<'a> {
     slots: &'a Slots<'a>,
     /// Buckets to assign to pods, sorted by falling cost, then by number. Heavy buckets are placed first, while
     /// there is room for them.
     buckets: Vec<Item<'a>>,
     /// Sum of the costs of all `buckets`. The cost of a bucket is its load, or 1 if it has none.
-    total: u64,
+    total_cost: u64,
     /// Sum of the weights of all pods that may own buckets. A pod's fair share is `total_cost` × its weight / this.
-    all_weight: u64,
+    total_weight: u64,
     /// Load that a pod may always have above its fair share. Its limit is the fair share plus this number, or 110 %
     /// of the fair share if that is more.
     slack: u64,
-    books: LoadTable,
+    loads: LoadTable,
 }
 
 #[derive(Debug)]
@@ -32,20 +32,20 @@ struct Item<'a> {
     cost: u64,
     owner: Option<SlotId>,
     /// Zone of the bucket's former owner, if the bucket has no owner now and that zone is known.
-    former: Option<&'a str>,
+    old_zone: Option<&'a str>,
 }
 
 /// Load that each pod has, and the maximum load that it may be given.
 #[derive(Clone, Debug)]
 struct LoadTable {
-    held: PerSlot,
-    bound: PerSlot,
+    load: PerSlot,
+    limit: PerSlot,
 }
 
 /// Possible move of a bucket from an overloaded pod to another one. Moves can be compared: the smallest is the
 /// best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Relief {
+struct Transfer {
     preference: Preference,
     /// The bucket's index in `Assigner::buckets`.
     index: usize,
@@ -58,10 +58,10 @@ struct Relief {
 #[derive(Debug)]
 struct MoveCandidates {
     cost: u64,
-    may: PerSlot,
+    eligible: PerSlot,
     /// Newest build that runs on any of the pods which may take the bucket, as a rank: 0 is the newest build in the
     /// fleet, 1 the one before it. `None`: no pod may take the bucket.
-    build: Option<usize>,
+    newest_build: Option<usize>,
 }
 
 /// Preference for a pod as the next owner of a bucket: first a newer build, then another zone, then the order of
@@ -70,10 +70,10 @@ struct MoveCandidates {
 struct Preference {
     build: usize,
     same_zone: bool,
-    place: usize,
+    ring_rank: usize,
 }
 
-impl<'a> Deal<'a> {
+impl<'a> Assigner<'a> {
     /// Starts an assignment of buckets (shards) to pods, in which each bucket stays with its `current` owner if that
     /// pod is still eligible. `slack` is the load that a pod may always have above its fair share.
     pub(super) fn new(
@@ -83,43 +83,43 @@ impl<'a> Deal<'a> {
         current: &BTreeMap<Bucket, Holder>,
     ) -> Self {
         costs.sort_unstable_by_key(|(bucket, cost)| (Reverse(*cost), *bucket));
-        let total = costs.iter().map(|(_, cost)| *cost).sum();
-        let mut books = LoadTable {
-            held: slots.zeros(),
-            bound: bounds(slots, None, total, slack),
+        let total_cost = costs.iter().map(|(_, cost)| *cost).sum();
+        let mut loads = LoadTable {
+            load: slots.zeros(),
+            limit: load_limits(slots, None, total_cost, slack),
         };
         // Looks up a bucket's owner, and adds the bucket's cost to that pod's load.
-        let keep = |(bucket, cost)| {
+        let to_item = |(bucket, cost)| {
             let holder = current.get(&bucket);
             let owner = holder.and_then(|holder| slots.slot(holder));
             if let Some(id) = owner {
-                books.held.add(id, cost);
+                loads.load.add(id, cost);
             }
             Item {
                 bucket,
                 cost,
                 owner,
-                former: holder
+                old_zone: holder
                     .filter(|_| owner.is_none())
                     .and_then(|holder| slots.former_zone(holder)),
             }
         };
         Self {
-            buckets: costs.into_iter().map(keep).collect(),
-            all_weight: slots.all().map(|id| slots.weight(id)).sum(),
+            buckets: costs.into_iter().map(to_item).collect(),
+            total_weight: slots.all().map(|id| slots.weight(id)).sum(),
             slots,
-            total,
+            total_cost,
             slack,
-            books,
+            loads,
         }
     }
 
     /// Assigns a pod to every bucket that has no owner, if any pod may own buckets.
     pub(super) fn assign_unowned(&mut self) {
         for item in self.buckets.iter_mut().filter(|item| item.owner.is_none()) {
-            item.owner = best(self.slots, &self.books, item, item.former);
+            item.owner = best_pod(self.slots, &self.loads, item, item.old_zone);
             if let Some(to) = item.owner {
-                self.books.held.add(to, item.cost);
+                self.loads.load.add(to, item.cost);
             }
         }
     }
@@ -132,11 +132,11 @@ impl<'a> Deal<'a> {
         while moved {
             moved = false;
             for from in self.slots.all() {
-                while let Some(relief) = self.best_move(from, gain_percent) {
-                    self.books.held.take(from, relief.cost);
-                    self.books.held.add(relief.to, relief.cost);
-                    if let Some(item) = self.buckets.get_mut(relief.index) {
-                        item.owner = Some(relief.to);
+                while let Some(transfer) = self.best_move(from, gain_percent) {
+                    self.loads.load.subtract(from, transfer.cost);
+                    self.loads.load.add(transfer.to, transfer.cost);
+                    if let Some(item) = self.buckets.get_mut(transfer.index) {
+                        item.owner = Some(transfer.to);
                     }
                     moved = true;
                 }
@@ -147,15 +147,15 @@ impl<'a> Deal<'a> {
     /// Returns the best move of a bucket away from the pod `from`. If the pod's load is 10 above its limit, it
     /// gives away a bucket with a load of 10, else of 9, 8 and so on, and only then one of 11 or more: so few
     /// buckets and little load move. `None`: the pod is within its limit, or no move improves the balance enough.
-    fn best_move(&self, from: SlotId, gain_percent: u32) -> Option<Relief> {
-        let (held, bound) = (self.books.held.get(from), self.books.bound.get(from));
-        let excess = held.checked_sub(bound).filter(|excess| *excess > 0)?;
+    fn best_move(&self, from: SlotId, gain_percent: u32) -> Option<Transfer> {
+        let (load, limit) = (self.loads.load.get(from), self.loads.limit.get(from));
+        let excess = load.checked_sub(limit).filter(|excess| *excess > 0)?;
         // `buckets` is sorted by falling cost.
-        let beyond = self.buckets.partition_point(|item| item.cost > excess);
-        let falling = (beyond..self.buckets.len()).chain((0..beyond).rev());
-        let mut best: Option<Relief> = None;
-        let mut open: Option<MoveCandidates> = None;
-        for index in falling {
+        let split = self.buckets.partition_point(|item| item.cost > excess);
+        let search_order = (split..self.buckets.len()).chain((0..split).rev());
+        let mut best: Option<Transfer> = None;
+        let mut targets: Option<MoveCandidates> = None;
+        for index in search_order {
             let Some(item) = self.buckets.get(index) else {
                 continue;
             };
@@ -163,11 +163,11 @@ impl<'a> Deal<'a> {
                 break;
             }
             if item.owner == Some(from) {
-                let open = match open.take() {
-                    Some(known) if known.cost == item.cost => open.insert(known),
-                    _ => open.insert(self.candidates(from, item.cost, gain_percent)),
+                let targets = match targets.take() {
+                    Some(known) if known.cost == item.cost => targets.insert(known),
+                    _ => targets.insert(self.candidates(from, item.cost, gain_percent)),
                 };
-                let found = open.best_move(self.slots, index, item);
+                let found = targets.best_move(self.slots, index, item);
                 best = best.into_iter().chain(found).min();
             }
         }
@@ -177,19 +177,23 @@ impl<'a> Deal<'a> {
     /// Returns the pods that may take a bucket with the load `cost` from the overloaded pod `from`: those that stay
     /// within their limits, if the move improves the balance by at least `gain_percent` of the mean load.
     fn candidates(&self, from: SlotId, cost: u64, gain_percent: u32) -> MoveCandidates {
-        let mut open = MoveCandidates {
+        let mut targets = MoveCandidates {
             cost,
-            may: self.slots.zeros(),
-            build: None,
+            eligible: self.slots.zeros(),
+            newest_build: None,
         };
         for to in self.slots.all().filter(|to| *to != from) {
-            if self.books.fits(to, cost) && self.is_worth_moving(from, to, cost, gain_percent) {
-                open.may.set(to, 1);
-                let build = self.slots.build(to);
-                open.build = Some(open.build.map_or(build, |newest| newest.min(build)));
+            if self.loads.fits(to, cost) && self.is_worth_moving(from, to, cost, gain_percent) {
+                targets.eligible.set(to, 1);
+                let build = self.slots.build_rank(to);
+                targets.newest_build = Some(
+                    targets
+                        .newest_build
+                        .map_or(build, |newest| newest.min(build)),
+                );
             }
         }
-        open
+        targets
     }
 
     /// Returns whether it is worth moving a bucket with the load `cost` from the pod `from` to the pod `to`. It is
@@ -197,11 +201,11 @@ impl<'a> Deal<'a> {
     /// divided by the pod's weight; the inequality is multiplied out, so that integers suffice.
     fn is_worth_moving(&self, from: SlotId, to: SlotId, cost: u64, gain_percent: u32) -> bool {
         let weight = |id| u128::from(self.slots.weight(id));
-        let held = |id| u128::from(self.books.held.get(id));
-        let gives = held(from) * weight(to);
-        let takes = (held(to) + u128::from(cost)) * weight(from);
-        let mean = u128::from(self.total) * weight(from) * weight(to);
-        let gain = gives.saturating_sub(takes) * u128::from(self.all_weight);
+        let load = |id| u128::from(self.loads.load.get(id));
+        let from_before = load(from) * weight(to);
+        let to_after = (load(to) + u128::from(cost)) * weight(from);
+        let mean = u128::from(self.total_cost) * weight(from) * weight(to);
+        let gain = from_before.saturating_sub(to_after) * u128::from(self.total_weight);
         gain > 0 && gain * 100 >= mean * u128::from(gain_percent)
     }
 
@@ -212,24 +216,24 @@ impl<'a> Deal<'a> {
 
     /// Returns the maximum load that the pod `id` may be given.
     pub(super) fn bound(&self, id: SlotId) -> u64 {
-        self.books.bound.get(id)
+        self.loads.limit.get(id)
     }
 
     /// Returns each bucket's standby: the pod that would get the bucket if its owner, alone, were gone.
     pub(super) fn standbys(&self) -> BTreeMap<Bucket, SlotId> {
         let mut standbys = BTreeMap::new();
         for owner in self.slots.all() {
-            let mut books = LoadTable {
-                held: self.books.held.clone(),
-                bound: bounds(self.slots, Some(owner), self.total, self.slack),
+            let mut loads = LoadTable {
+                load: self.loads.load.clone(),
+                limit: load_limits(self.slots, Some(owner), self.total_cost, self.slack),
             };
             // The missing owner counts as full, so `best_pod` picks it only if there is no other pod.
-            books.held.set(owner, u64::MAX);
+            loads.load.set(owner, u64::MAX);
             let zone = self.slots.zone(owner);
             for item in self.buckets.iter().filter(|item| item.owner == Some(owner)) {
-                let found = best(self.slots, &books, item, zone);
+                let found = best_pod(self.slots, &loads, item, zone);
                 if let Some(to) = found.filter(|to| *to != owner) {
-                    books.held.add(to, item.cost);
+                    loads.load.add(to, item.cost);
                     standbys.insert(item.bucket, to);
                 }
             }
@@ -241,13 +245,13 @@ impl<'a> Deal<'a> {
 impl MoveCandidates {
     /// Returns the best move of the bucket `item` away from its overloaded owner. Among the pods that may take the
     /// bucket, those with the newest build come first, then the order of the consistent-hash ring decides.
-    fn best_move(&self, slots: &Slots<'_>, index: usize, item: &Item<'_>) -> Option<Relief> {
-        let newest = self.build?;
+    fn best_move(&self, slots: &Slots<'_>, index: usize, item: &Item<'_>) -> Option<Transfer> {
+        let newest = self.newest_build?;
         let mut choices = slots.choices(item.bucket).enumerate();
-        let good = |to: SlotId| self.may.get(to) == 1 && slots.build(to) == newest;
-        let (place, to) = choices.find(|(_, to)| good(*to))?;
-        Some(Relief {
-            preference: preference(slots, None, place, to),
+        let is_best = |to: SlotId| self.eligible.get(to) == 1 && slots.build_rank(to) == newest;
+        let (rank, to) = choices.find(|(_, to)| is_best(*to))?;
+        Some(Transfer {
+            preference: preference(slots, None, rank, to),
             index,
             to,
             cost: item.cost,
@@ -257,22 +261,22 @@ impl MoveCandidates {
 
 impl LoadTable {
     fn fits(&self, to: SlotId, cost: u64) -> bool {
-        self.held.get(to).saturating_add(cost) <= self.bound.get(to)
+        self.load.get(to).saturating_add(cost) <= self.limit.get(to)
     }
 }
 
 /// Returns the best pod for a bucket without an owner: the preferred one among the pods that have room for it. If
 /// none has, it is the pod that ends up with the least load above its limit.
-fn best(
+fn best_pod(
     slots: &Slots<'_>,
-    books: &LoadTable,
+    loads: &LoadTable,
     item: &Item<'_>,
     zone: Option<&str>,
 ) -> Option<SlotId> {
-    let key = |(place, to): &(usize, SlotId)| {
-        let with = books.held.get(*to).saturating_add(item.cost);
-        let over = with.saturating_sub(books.bound.get(*to));
-        (over, preference(slots, zone, *place, *to))
+    let key = |(rank, to): &(usize, SlotId)| {
+        let new_load = loads.load.get(*to).saturating_add(item.cost);
+        let excess = new_load.saturating_sub(loads.limit.get(*to));
+        (excess, preference(slots, zone, *rank, *to))
     };
     let choices = slots.choices(item.bucket).enumerate();
     choices.min_by_key(key).map(|(_, to)| to)
@@ -280,25 +284,27 @@ fn best(
 
 /// Returns the sort key of the pod `to` as a bucket's owner; the smallest is the best. A newer build counts first, then
 /// being outside the previous owner's `zone`, which may fail as a whole, then the pod's rank on the hash ring.
-fn preference(slots: &Slots<'_>, zone: Option<&str>, place: usize, to: SlotId) -> Preference {
+fn preference(slots: &Slots<'_>, zone: Option<&str>, ring_rank: usize, to: SlotId) -> Preference {
     Preference {
-        build: slots.build(to),
+        build: slots.build_rank(to),
         same_zone: zone.is_some() && slots.zone(to) == zone,
-        place,
+        ring_rank,
     }
 }
 
 /// Returns the maximum load of each pod, if the pods share a load of `total` by their weights. `without` is a pod
 /// that gets nothing; `slack` is the load that a pod may always have above its share.
-fn bounds(slots: &Slots<'_>, without: Option<SlotId>, total: u64, slack: u64) -> PerSlot {
+fn load_limits(slots: &Slots<'_>, without: Option<SlotId>, total: u64, slack: u64) -> PerSlot {
     let mut bounds = slots.zeros();
-    let share = || slots.all().filter(|id| Some(*id) != without);
-    let all: u128 = share().map(|id| u128::from(slots.weight(id))).sum();
-    for id in share() {
+    let pods = || slots.all().filter(|id| Some(*id) != without);
+    let weights: u128 = pods().map(|id| u128::from(slots.weight(id))).sum();
+    for id in pods() {
         let share = u128::from(total) * u128::from(slots.weight(id));
-        let tenth_above = (share * BOUND_PERCENT / 100).checked_div(all).unwrap_or(0);
-        let one_above = share.checked_div(all).unwrap_or(0) + u128::from(slack);
-        let bound = tenth_above.max(one_above);
+        let by_percent = (share * BOUND_PERCENT / 100)
+            .checked_div(weights)
+            .unwrap_or(0);
+        let by_slack = share.checked_div(weights).unwrap_or(0) + u128::from(slack);
+        let bound = by_percent.max(by_slack);
         bounds.set(id, u64::try_from(bound).unwrap_or(u64::MAX));
     }
     bounds

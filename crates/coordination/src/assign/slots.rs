@@ -19,7 +19,7 @@ struct Slot<'a> {
     candidate: &'a Candidate,
     weight: u64,
     /// Rank of the build that the pod runs: 0 for the newest build in the fleet, 1 for the one before, and so on.
-    build: usize,
+    build_rank: usize,
 }
 
 /// All pods that may own buckets: the candidates with a weight above 0.
@@ -34,25 +34,25 @@ pub(super) struct Slots<'a> {
 /// Upper limit for a pod's weight. The weight is a setting of each core: one with 200 gets twice as much load as
 /// one with 100. Larger weights are lowered to this limit, so that products of weights and loads stay within 128
 /// bits.
-const MOST_WEIGHT: u32 = 1_000_000;
+const MAX_WEIGHT: u32 = 1_000_000;
 
 impl<'a> Slots<'a> {
     /// Numbers the pods that may own buckets (shards), ranks their builds from the newest, and builds their hash ring.
     pub(super) fn new(wanted: &'a Wanted) -> Self {
-        let may = || {
+        let eligible = || {
             wanted
                 .candidates
                 .iter()
                 .filter(|(_, candidate)| candidate.weight > 0)
         };
-        let mut builds: Vec<&str> = may().map(|(_, candidate)| &*candidate.build).collect();
+        let mut builds: Vec<&str> = eligible().map(|(_, candidate)| &*candidate.build).collect();
         builds.sort_by(|a, b| newer(b, a));
         builds.dedup_by(|a, b| newer(a, b).is_eq());
-        let slots: Vec<Slot<'a>> = may()
+        let slots: Vec<Slot<'a>> = eligible()
             .map(|(holder, candidate)| Slot {
                 holder,
-                weight: u64::from(candidate.weight.min(MOST_WEIGHT)),
-                build: builds
+                weight: u64::from(candidate.weight.min(MAX_WEIGHT)),
+                build_rank: builds
                     .iter()
                     .position(|build| newer(build, &candidate.build).is_eq())
                     .unwrap_or(builds.len()),
@@ -62,7 +62,7 @@ impl<'a> Slots<'a> {
         let seats = slots.iter().map(|slot| Seat {
             // By pod, not by holder: a pod that restarts keeps its place on the ring.
             pod: slot.holder.pod.clone(),
-            weight: slot.candidate.weight.min(MOST_WEIGHT),
+            weight: slot.candidate.weight.min(MAX_WEIGHT),
             zone: Arc::clone(&slot.candidate.zone),
         });
         Self {
@@ -80,8 +80,8 @@ impl<'a> Slots<'a> {
 
     /// Returns all pods that may own `bucket`, in the order of preference that the consistent-hash ring gives.
     pub(super) fn choices(&self, bucket: Bucket) -> impl Iterator<Item = SlotId> + '_ {
-        let places = self.ring.places(bucket).iter();
-        places.map(|place| SlotId(usize::from(*place)))
+        let ranking = self.ring.ranking(bucket).iter();
+        ranking.map(|index| SlotId(usize::from(*index)))
     }
 
     pub(super) fn slot(&self, holder: &Holder) -> Option<SlotId> {
@@ -98,8 +98,10 @@ impl<'a> Slots<'a> {
     }
 
     /// Returns how many of the builds in the fleet are newer than the one that this pod runs.
-    pub(super) fn build(&self, id: SlotId) -> usize {
-        self.slots.get(id.0).map_or(usize::MAX, |slot| slot.build)
+    pub(super) fn build_rank(&self, id: SlotId) -> usize {
+        self.slots
+            .get(id.0)
+            .map_or(usize::MAX, |slot| slot.build_rank)
     }
 
     /// Returns the zone of a pod that may own no buckets, because it is no candidate or has a weight of 0. `None`:
@@ -145,7 +147,7 @@ impl PerSlot {
         self.set(id, self.get(id).saturating_add(number));
     }
 
-    pub(super) fn take(&mut self, id: SlotId, number: u64) {
+    pub(super) fn subtract(&mut self, id: SlotId, number: u64) {
         self.set(id, self.get(id).saturating_sub(number));
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::super::{
     port::Moment,
     protocol::planted,
-    view::{Fate, View},
+    view::{Liveness, View},
 };
 
 /// Reason why the leader Lease is free.
@@ -16,46 +16,48 @@ enum Why {
     /// The last leader has released the Lease.
     Released,
     /// The leader Lease names an earlier identity of this very pod, from before it restarted or was declared dead.
-    Own,
+    OwnPod,
     /// The leader's member Lease or the ShardMap shows that the leader is dead, was restarted, or has left.
     Dead,
     /// The leader Lease names a replica that has never joined the fleet: its pod has no member Lease, or one with a
     /// lower incarnation. Only a manual edit can cause that.
-    Nobody,
+    NeverJoined,
     /// The leader Lease has expired: it was unchanged for a whole Lease duration.
-    Stale,
+    Expired,
 }
 
 /// Opportunity to take the leader Lease, because it is free.
 #[derive(Clone, Debug)]
-pub(super) struct Opening {
+pub(super) struct Vacancy {
     why: Why,
     /// Since when this replica knows that the leader Lease is free.
     since: Moment,
     /// True if the leader Lease is free before its expiry, for example because the leader is dead. A replica that was
     /// deposed recently must not take such a Lease at once.
-    pub(super) early: bool,
+    pub(super) unexpired: bool,
 }
 
-impl Opening {
+impl Vacancy {
     /// Returns why the leader Lease is free to take, and since when. `before` is the previous result: if its reason
     /// still applies, its time is kept. `None`: the Lease isn't free, or that isn't known yet.
-    pub(super) fn found(now: Moment, view: &View, before: Option<&Self>) -> Option<Self> {
-        let observed = view.leader.as_ref()?;
+    pub(super) fn detect(now: Moment, view: &View, before: Option<&Self>) -> Option<Self> {
+        let observed = view.leader_lease.as_ref()?;
         let (why, from) = match &observed.record {
-            None => (Why::Missing, observed.changed),
+            None => (Why::Missing, observed.changed_at),
             Some(record) => match &record.holder {
-                None => (Why::Released, observed.changed),
+                None => (Why::Released, observed.changed_at),
                 Some(holder) => {
                     let own = holder.pod == view.me.pod && record.pod_uid == view.me.pod_uid;
                     if own {
-                        (Why::Own, now)
-                    } else if view.fate(holder) == Fate::Dead {
+                        (Why::OwnPod, now)
+                    } else if view.liveness(holder) == Liveness::Dead {
                         (Why::Dead, now)
-                    } else if Self::stale(now, view).is_some_and(|stale| stale <= now) {
-                        (Why::Stale, now)
-                    } else if view.fate(holder) == Fate::Unknown && view.is_unborn(holder) {
-                        (Why::Nobody, now)
+                    } else if Self::expiry(now, view).is_some_and(|at| at <= now) {
+                        (Why::Expired, now)
+                    } else if view.liveness(holder) == Liveness::Unknown
+                        && view.has_not_joined(holder)
+                    {
+                        (Why::NeverJoined, now)
                     } else {
                         return None;
                     }
@@ -63,60 +65,61 @@ impl Opening {
             },
         };
         let since = before
-            .filter(|before| before.why == why && before.since >= observed.changed)
+            .filter(|before| before.why == why && before.since >= observed.changed_at)
             .map_or(from, |before| before.since);
         Some(Self {
             why,
             since,
-            early: matches!(why, Why::Own | Why::Dead),
+            unexpired: matches!(why, Why::OwnPod | Why::Dead),
         })
     }
 
     /// Returns when the leader Lease expires if it doesn't change. `None`: the Lease names no leader, or there is
     /// no contact with the API server.
-    pub(super) fn stale(now: Moment, view: &View) -> Option<Moment> {
-        let observed = view.leader.as_ref()?;
+    pub(super) fn expiry(now: Moment, view: &View) -> Option<Moment> {
+        let observed = view.leader_lease.as_ref()?;
         let record = observed.record.as_ref()?;
         record.holder.as_ref()?;
         if planted!(view.protocol, WallClocks) {
             return Some(record.renewed.after(view.timing.lease));
         }
-        view.contact.due(now, observed.changed, view.timing.lease)
+        view.contact
+            .deadline(now, observed.changed_at, view.timing.lease)
     }
 
     /// Returns when this replica may try to acquire the free leader Lease. Candidates are staggered by rank, so that
     /// they don't collide. A replica with a prior claim (the last leader, or its chosen successor) needn't wait.
-    pub(super) fn turn(&self, view: &View) -> Moment {
+    pub(super) fn acquire_at(&self, view: &View) -> Moment {
         let timing = &view.timing;
-        let record = view.leader.as_ref().and_then(|l| l.record.as_ref());
+        let record = view.leader_lease.as_ref().and_then(|l| l.record.as_ref());
         let term = record.map_or(0, |record| record.term);
-        let steps = if planted!(view.protocol, TakeByPatch) {
+        let stagger = if planted!(view.protocol, TakeByPatch) {
             // Planted bug for tests: all candidates try at once.
             Duration::ZERO
         } else {
-            timing.step * view.rank(term)
+            timing.step * view.election_rank(term)
         };
         let wait = match self.why {
-            Why::Own => return self.since,
+            Why::OwnPod => return self.since,
             Why::Missing => {
-                let named = view.map.as_ref().map(|map| &map.leader);
-                if named.is_some() && named == view.holder.as_ref() {
+                let last_leader = view.map.as_ref().map(|map| &map.leader);
+                if last_leader.is_some() && last_leader == view.identity.as_ref() {
                     return self.since;
                 }
-                timing.create + steps
+                timing.create + stagger
             }
             Why::Released => {
                 let heir = record.and_then(|record| record.heir.as_ref());
                 match heir {
-                    Some(heir) if Some(heir) == view.holder.as_ref() => return self.since,
-                    Some(_) => timing.step + steps,
-                    None => steps,
+                    Some(heir) if Some(heir) == view.identity.as_ref() => return self.since,
+                    Some(_) => timing.step + stagger,
+                    None => stagger,
                 }
             }
             // A real leader has a member Lease, which the watch may show late. It gets as long to appear as a replica
             // gets to answer a liveness challenge.
-            Why::Nobody => timing.challenge + steps,
-            Why::Dead | Why::Stale => steps,
+            Why::NeverJoined => timing.challenge + stagger,
+            Why::Dead | Why::Expired => stagger,
         };
         self.since.after(wait)
     }

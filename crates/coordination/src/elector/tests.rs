@@ -9,20 +9,20 @@ use crate::{
 /// Creates the elector of pod 0, which already knows the state of the leader Lease.
 fn knowing(view: &View) -> Elector {
     let mut elector = Elector::new(view);
-    elector.unsure = false;
+    elector.must_read = false;
     elector
 }
 
 fn see(view: &mut View, now: Moment, record: Option<LeaderRecord>, version: &str) {
     let heard = record.map(|record| stored(Record::Leader(record), version));
-    view.observe(now, &Object::Leader, heard.as_ref(), Some(now));
+    view.observe_lease(now, &Object::Leader, heard.as_ref(), Some(now));
 }
 
 fn kill(view: &mut View, n: usize) {
     let mut record = member(n);
     record.life = Life::Marked;
     let record = stored(Record::Member(record), "dead");
-    view.observe(
+    view.observe_lease(
         secs(1),
         &Object::Member(pod(n)),
         Some(&record),
@@ -34,7 +34,7 @@ fn kill(view: &mut View, n: usize) {
 /// the API server.
 fn contact(view: &mut View, until: u64) {
     for at in (0..=until).step_by(5) {
-        view.contact.confirmed(secs(at), secs(at));
+        view.contact.on_renewal(secs(at), secs(at));
     }
 }
 
@@ -49,7 +49,7 @@ fn takes(elector: &mut Elector, view: &View, from: Moment, most: Moment) -> Opti
         if let Some((_, op)) = asked(&mut out).pop() {
             return Some((now, op));
         }
-        now = out.wake().filter(|wake| *wake > now)?;
+        now = out.next_wake().filter(|wake| *wake > now)?;
     }
     None
 }
@@ -91,7 +91,7 @@ fn unheld_lease_is_taken_soon() {
     let mut record = member(1);
     record.holder.incarnation = 2;
     let record = stored(Record::Member(record), "joined");
-    view.observe(
+    view.observe_lease(
         secs(11),
         &Object::Member(pod(1)),
         Some(&record),
@@ -167,7 +167,7 @@ fn term_exceeds_those_in_member_leases() {
     let mut record = member(1);
     record.term = 6;
     let record = stored(Record::Member(record), "m2");
-    view.observe(secs(0), &Object::Member(pod(1)), Some(&record), None);
+    view.observe_lease(secs(0), &Object::Member(pod(1)), Some(&record), None);
     contact(&mut view, 20);
     let mut elector = knowing(&view);
     let (_, op) = takes(&mut elector, &view, secs(20), secs(40)).unwrap();
@@ -184,9 +184,9 @@ fn hand_edited_lease_gets_a_new_term() {
     let edited = lease(0, 3);
     see(&mut view, secs(10), Some(edited.clone()), "edited");
     let answer = Answer::Done(stored(Record::Leader(edited), "edited"));
-    let tools = (&mut Chance::new(1), &mut out());
-    elector.answered(secs(10), (&Purpose::Read, secs(10)), &answer, &view, tools);
-    assert!(elector.bumping(), "term 3 may have been another's");
+    let tools = (&mut Rng::new(1), &mut out());
+    elector.on_answer(secs(10), (&Purpose::Read, secs(10)), &answer, &view, tools);
+    assert!(elector.is_bumping(), "term 3 may have been another's");
     let (_, op) = takes(&mut elector, &view, secs(10), secs(10)).unwrap();
     let (record, version) = taken(&op);
     assert_eq!((record.holder, record.term), (Some(holder(0)), 4));
@@ -253,7 +253,7 @@ fn a_released_lease_goes_to_its_heir_at_once() {
 fn own_lease_is_retaken_only_by_same_pod() {
     let mut view = view(2, 1);
     contact(&mut view, 5);
-    view.holder.as_mut().unwrap().incarnation = 2;
+    view.identity.as_mut().unwrap().incarnation = 2;
     see(&mut view, secs(1), Some(lease(0, 1)), "l2");
     let (at, _) = takes(&mut knowing(&view), &view, secs(2), secs(4)).unwrap();
     assert_eq!(at, secs(2));
@@ -265,7 +265,7 @@ fn own_lease_is_retaken_only_by_same_pod() {
     let mut old = member(0);
     old.holder.incarnation = 1;
     let old = stored(Record::Member(old), "m9");
-    view.observe(secs(2), &Object::Member(pod(0)), Some(&old), Some(secs(2)));
+    view.observe_lease(secs(2), &Object::Member(pod(0)), Some(&old), Some(secs(2)));
     assert_eq!(takes(&mut knowing(&view), &view, secs(2), secs(4)), None);
 }
 
@@ -275,12 +275,12 @@ fn deposed_leader_waits_for_expiry() {
     contact(&mut view, 40);
     kill(&mut view, 1);
     let mut elector = knowing(&view);
-    elector.damping.deposed(secs(20));
+    elector.damping.penalize(secs(20));
     see(&mut view, secs(19), Some(lease(1, 1)), "l2");
     let (at, _) = takes(&mut elector, &view, secs(20), secs(40)).unwrap();
     assert_eq!(at, secs(34), "stale before the damping ends");
     let mut hasty = knowing(&view);
-    hasty.damping.deposed(secs(20));
+    hasty.damping.penalize(secs(20));
     view.protocol = Protocol::with(Mutation::NoDamping);
     let (at, _) = takes(&mut hasty, &view, secs(20), secs(40)).unwrap();
     assert_eq!(at, secs(20));

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::{
     super::{
-        chance::{Backoff, Chance},
+        chance::{Backoff, Rng},
         event::{Event, Evidence as Why},
         names::Holder,
         out::Out,
@@ -38,7 +38,7 @@ pub(super) enum Verdict {
 struct OpenChallenge {
     /// `resourceVersion` that the suspect's member Lease got when the challenge was written into it. The suspect
     /// answers by renewing the Lease, so there is no answer as long as the Lease has this version.
-    at: ResourceVersion,
+    version: ResourceVersion,
     /// When this replica learned that the challenge is stored. The suspect's time to answer begins here.
     since: Moment,
 }
@@ -47,95 +47,98 @@ struct OpenChallenge {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Suspect {
     /// This replica's own link to the suspect, and when it was last reported. `None`: nothing was reported.
-    mine: Option<(Link, Moment)>,
+    own_link: Option<(Link, Moment)>,
     votes: BTreeMap<Holder, (Link, Moment)>,
     /// Since when this replica can't reach the suspect. `None`: no attempt has failed since the last success.
-    begun: Option<Moment>,
+    lost_since: Option<Moment>,
     open_challenge: Option<OpenChallenge>,
     /// Pause in challenges after the suspect has answered one: the length of the next pause, which doubles up to a
     /// limit, and the end of the present one. `None`: the suspect never had to answer.
-    calm: Option<(Duration, Moment)>,
+    cooldown: Option<(Duration, Moment)>,
     /// True if this replica must read the suspect's member Lease before it does anything else about the suspect. That
     /// is so if its write to the Lease failed or got no answer, or if somebody else had changed the Lease before.
-    unsure: bool,
+    must_read: bool,
     /// True if this replica has already read the leader's member Lease from the API server, because the watch shows no
     /// such Lease. A leader without a member Lease is declared dead, but perhaps the watch only lags behind.
-    sought: bool,
-    retry: Option<Backoff>,
+    lease_was_read: bool,
+    backoff: Option<Backoff>,
     /// Since when a majority of the replicas can't reach the suspect. `None`: there is no such majority.
-    cut: Option<Moment>,
+    cut_off_since: Option<Moment>,
     unreachable: bool,
 }
 
 /// Factor by which votes stay valid for longer (3 s instead of 1 s) when the leader decides whether a replica has been
 /// unreachable for 30 s without a gap. Votes come about twice a second, so a lost one makes no gap.
-const LENIENT: u32 = 3;
+const VOTE_AGE_FACTOR: u32 = 3;
 
 impl Suspect {
     /// Records whether this replica itself can reach the suspect, another replica that may be dead. Returns the
     /// previous result. `None`: this is the first one.
-    pub(super) fn mine(&mut self, link: Link, now: Moment) -> Option<Link> {
-        let before = self.mine.replace((link, now)).map(|(link, _)| link);
-        self.begun = match link {
+    pub(super) fn set_own_link(&mut self, link: Link, now: Moment) -> Option<Link> {
+        let before = self.own_link.replace((link, now)).map(|(link, _)| link);
+        self.lost_since = match link {
             Link::Reached => None,
-            Link::Refused | Link::Silent => self.begun.or(Some(now)),
+            Link::Refused | Link::Silent => self.lost_since.or(Some(now)),
         };
         before
     }
 
-    pub(super) fn voted(&mut self, from: Holder, link: Link, at: Moment) {
+    pub(super) fn add_vote(&mut self, from: Holder, link: Link, at: Moment) {
         self.votes.insert(from, (link, at));
     }
 
-    pub(super) const fn begun(&self) -> Option<Moment> {
-        self.begun
+    pub(super) const fn lost_since(&self) -> Option<Moment> {
+        self.lost_since
     }
 
-    pub(super) const fn unreachable(&self) -> bool {
+    pub(super) const fn is_unreachable(&self) -> bool {
         self.unreachable
     }
 
-    pub(super) fn waits(&self, now: Moment) -> Option<Moment> {
-        self.retry.as_ref()?.waits(now)
+    pub(super) fn retry_at(&self, now: Moment) -> Option<Moment> {
+        self.backoff.as_ref()?.retry_at(now)
     }
 
     /// Records that the API server has answered a request about the suspect's member Lease, which ends any backoff.
     pub(super) fn request_answered(&mut self) {
-        self.unsure = false;
-        self.retry = None;
+        self.must_read = false;
+        self.backoff = None;
     }
 
     /// Discards the evidence against the suspect, because its Lease had another version than expected: the suspect
     /// may have renewed it.
     pub(super) fn discard_evidence(&mut self) {
-        self.unsure = true;
+        self.must_read = true;
         self.open_challenge = None;
         self.votes.clear();
-        self.mine = None;
-        self.begun = None;
+        self.own_link = None;
+        self.lost_since = None;
     }
 
     /// Handles a failed request about the suspect's member Lease: the Lease is read again after a backoff.
-    pub(super) fn failed(&mut self, now: Moment, timing: &Timing, chance: &mut Chance) {
-        self.unsure = true;
+    pub(super) fn on_failure(&mut self, now: Moment, timing: &Timing, rng: &mut Rng) {
+        self.must_read = true;
         self.open_challenge = None;
-        self.retry
+        self.backoff
             .get_or_insert_with(|| Backoff::new(timing.retry, timing.retry_most))
-            .failed(now, chance);
+            .on_failure(now, rng);
     }
 
     /// Starts the suspect's time to answer a liveness challenge, which the API server has now stored in its Lease.
-    pub(super) fn challenged(
+    pub(super) fn on_challenged(
         &mut self,
         sent: Moment,
         now: Moment,
         timing: &Timing,
-        at: ResourceVersion,
+        version: ResourceVersion,
     ) {
         self.request_answered();
         // If the API server is slow, the answer may be slow too, so this challenge doesn't count and is repeated.
         let fast = now.since(sent) <= timing.slow;
-        self.open_challenge = fast.then_some(OpenChallenge { at, since: now });
+        self.open_challenge = fast.then_some(OpenChallenge {
+            version,
+            since: now,
+        });
     }
 
     /// Returns whether `voter` last reached the suspect. `None`: it has no vote, or one older than `max_age`.
@@ -144,14 +147,14 @@ impl Suspect {
         view: &View,
         voter: &Holder,
         now: Moment,
-        most: Duration,
+        max_age: Duration,
     ) -> Option<Link> {
-        let (link, at) = if Some(voter) == view.holder.as_ref() {
-            self.mine.filter(|_| may_vote(view))?
+        let (link, at) = if Some(voter) == view.identity.as_ref() {
+            self.own_link.filter(|_| may_vote(view))?
         } else {
             *self.votes.get(voter)?
         };
-        (now.since(at) <= most).then_some(link)
+        (now.since(at) <= max_age).then_some(link)
     }
 
     /// Returns what to do next about `holder`, a replica that may be dead. An expired member Lease is always enough to
@@ -161,17 +164,17 @@ impl Suspect {
         now: Moment,
         view: &View,
         holder: &Holder,
-        turn: Moment,
+        not_before: Moment,
     ) -> Verdict {
-        if self.unsure || self.must_read_leader_lease(view, holder) {
-            self.unsure = false;
+        if self.must_read || self.must_read_leader_lease(view, holder) {
+            self.must_read = false;
             return Verdict::Read;
         }
-        let Some(observed) = view.roster.get(&holder.pod) else {
+        let Some(observed) = view.leases.get(&holder.pod) else {
             return Verdict::Nothing;
         };
-        let blind = planted!(view.protocol, MarkWithoutVersion);
-        let stale = if planted!(view.protocol, WallClocks) {
+        let skip_cas = planted!(view.protocol, MarkWithoutVersion);
+        let expiry = if planted!(view.protocol, WallClocks) {
             let record = observed.record.as_ref();
             record.map(|record| record.renewed.after(view.timing.lease))
         } else {
@@ -183,40 +186,40 @@ impl Suspect {
             } else {
                 view.timing.lease
             };
-            view.contact.due(now, observed.changed, wait)
+            view.contact.deadline(now, observed.changed_at, wait)
         };
-        if stale.is_some_and(|stale| stale <= now) {
-            return Verdict::Mark(Why::Stale, blind);
+        if expiry.is_some_and(|expiry| expiry <= now) {
+            return Verdict::Mark(Why::Stale, skip_cas);
         }
-        let later = stale.map_or(Verdict::Nothing, Verdict::Later);
+        let later = expiry.map_or(Verdict::Nothing, Verdict::Later);
         let link = self
-            .mine
+            .own_link
             .filter(|(_, at)| now.since(*at) <= view.timing.vote)
             .map_or(Link::Reached, |(link, _)| link);
         if link == Link::Reached {
             self.open_challenge = None;
             return later;
         }
-        let mapped = view.map.as_ref().and_then(|map| map.state(holder));
-        if mapped.is_none() && view.leading() != Some(holder) {
+        let map_state = view.map.as_ref().and_then(|map| map.state(holder));
+        if map_state.is_none() && view.leader_id() != Some(holder) {
             // The replica has no buckets and doesn't lead, so its death would free nothing. Under a lasting partition
             // it would be declared dead again and again.
             return later;
         }
-        if now < turn {
-            return Verdict::Later(stale.map_or(turn, |stale| stale.min(turn)));
+        if now < not_before {
+            return Verdict::Later(expiry.map_or(not_before, |expiry| expiry.min(not_before)));
         }
         let refused = link == Link::Refused
-            && (self.refused(now, view) || planted!(view.protocol, MinorityMarks));
+            && (self.refuses_majority(now, view) || planted!(view.protocol, MinorityMarks));
         if refused {
-            return Verdict::Mark(Why::Refused, blind);
+            return Verdict::Mark(Why::Refused, skip_cas);
         }
-        match self.ask(now, view, holder) {
+        match self.challenge_step(now, view, holder) {
             Verdict::Nothing => later,
             Verdict::Later(moment) => {
-                Verdict::Later(stale.map_or(moment, |stale| stale.min(moment)))
+                Verdict::Later(expiry.map_or(moment, |expiry| expiry.min(moment)))
             }
-            Verdict::Mark(why, _) => Verdict::Mark(why, blind),
+            Verdict::Mark(why, _) => Verdict::Mark(why, skip_cas),
             other @ (Verdict::Read | Verdict::Challenge | Verdict::Answered) => other,
         }
     }
@@ -224,13 +227,13 @@ impl Suspect {
     /// Returns true, once, if `holder` is the leader and the watch shows no member Lease for it. Such a leader is
     /// declared dead, but the watch may only lag, so the Lease is first read from the API server.
     fn must_read_leader_lease(&mut self, view: &View, holder: &Holder) -> bool {
-        let missed = view.leading() == Some(holder) && view.is_unborn(holder);
-        let before = std::mem::replace(&mut self.sought, missed);
-        missed && !before
+        let is_missing = view.leader_id() == Some(holder) && view.has_not_joined(holder);
+        let was_read = std::mem::replace(&mut self.lease_was_read, is_missing);
+        is_missing && !was_read
     }
 
     /// Returns whether the suspect refuses connections from a majority of the voting replicas, this one included.
-    fn refused(&self, now: Moment, view: &View) -> bool {
+    fn refuses_majority(&self, now: Moment, view: &View) -> bool {
         may_vote(view)
             && majority_is_refused(view, |voter| {
                 self.latest_vote(view, voter, now, view.timing.vote) == Some(Link::Refused)
@@ -239,11 +242,11 @@ impl Suspect {
 
     /// Returns the next step of a liveness challenge, a note in the suspect's Lease that it must clear by a renewal: to
     /// write the challenge, to wait for the answer, or to act on the result.
-    fn ask(&mut self, now: Moment, view: &View, holder: &Holder) -> Verdict {
-        let Some(observed) = view.roster.get(&holder.pod) else {
+    fn challenge_step(&mut self, now: Moment, view: &View, holder: &Holder) -> Verdict {
+        let Some(observed) = view.leases.get(&holder.pod) else {
             return Verdict::Nothing;
         };
-        let (Some(record), Some(at)) = (&observed.record, &observed.resource_version) else {
+        let (Some(record), Some(version)) = (&observed.record, &observed.resource_version) else {
             // Without a Lease there is no challenge. The suspect is declared dead if the Lease stays missing.
             return Verdict::Nothing;
         };
@@ -251,14 +254,14 @@ impl Suspect {
             return Verdict::Nothing;
         }
         if let Some(open_challenge) = &self.open_challenge {
-            let since = view.contact.since(now);
+            let since = view.contact.unbroken_since(now);
             if since.is_none_or(|since| since > open_challenge.since) {
                 // Contact with the API server was lost meanwhile, so the answer may have been missed.
                 self.open_challenge = None;
                 return Verdict::Read;
             }
             let due = open_challenge.since.after(view.timing.challenge);
-            if open_challenge.at == *at {
+            if open_challenge.version == *version {
                 return if due <= now {
                     Verdict::Mark(Why::Unanswered, false)
                 } else {
@@ -278,16 +281,16 @@ impl Suspect {
                 return Verdict::Answered;
             }
         }
-        if let Some((_, until)) = self.calm
+        if let Some((_, until)) = self.cooldown
             && now < until
         {
             return Verdict::Later(until);
         }
-        let others = record.challenge.as_ref().map(|challenge| &challenge.by);
-        if others.is_some() && others != view.holder.as_ref() {
+        let challenger = record.challenge.as_ref().map(|challenge| &challenge.by);
+        if challenger.is_some() && challenger != view.identity.as_ref() {
             // Another replica's challenge is adopted, not written again.
             self.open_challenge = Some(OpenChallenge {
-                at: Arc::clone(at),
+                version: Arc::clone(version),
                 since: now,
             });
             return Verdict::Later(now.after(view.timing.challenge));
@@ -297,47 +300,47 @@ impl Suspect {
 
     /// Pauses challenges to the suspect, which has just answered one. The pause doubles each time, up to a limit.
     fn clear_suspicion(&mut self, now: Moment, timing: &Timing) {
-        let pause = self.calm.map_or(timing.rechallenge, |(pause, _)| pause);
+        let pause = self.cooldown.map_or(timing.rechallenge, |(pause, _)| pause);
         let next = (pause * 2).min(timing.rechallenge_most);
-        self.calm = Some((next, now.after(pause)));
+        self.cooldown = Some((next, now.after(pause)));
     }
 
     /// Updates whether the suspect counts as unreachable: a majority has failed to reach it for `timing.unreachable`.
     /// Only the leader decides this; `leader_since` is `None` on other replicas.
-    pub(super) fn reach(
+    pub(super) fn update_reach(
         &mut self,
         now: Moment,
         view: &View,
         holder: &Holder,
-        leads: Option<Moment>,
+        leader_since: Option<Moment>,
         out: &mut Out,
     ) {
-        let Some(leads) = leads else {
-            self.cut = None;
+        let Some(leader_since) = leader_since else {
+            self.cut_off_since = None;
             self.unreachable = false;
             return;
         };
-        let lenient = view.timing.vote * LENIENT;
-        let cut = self.is_cut_off(now, view, holder, lenient);
-        let mapped = view.map.as_ref().and_then(|map| map.state(holder));
+        let max_age = view.timing.vote * VOTE_AGE_FACTOR;
+        let is_cut_off = self.is_cut_off(now, view, holder, max_age);
+        let state = view.map.as_ref().and_then(|map| map.state(holder));
         let before = self.unreachable;
-        if cut {
-            let since = *self.cut.get_or_insert(now);
+        if is_cut_off {
+            let since = *self.cut_off_since.get_or_insert(now);
             let due = since.after(view.timing.unreachable);
-            self.unreachable |= due <= now || mapped == Some(MemberState::Unreachable);
+            self.unreachable |= due <= now || state == Some(MemberState::Unreachable);
             if !self.unreachable {
                 out.wake_at(due);
             }
         } else {
-            self.cut = None;
+            self.cut_off_since = None;
             // A new leader has no votes yet, so it keeps the state from the ShardMap until they can have arrived.
-            let unheard = leads.after(lenient);
-            self.unreachable = mapped == Some(MemberState::Unreachable) && now < unheard;
+            let grace_end = leader_since.after(max_age);
+            self.unreachable = state == Some(MemberState::Unreachable) && now < grace_end;
             if self.unreachable {
-                out.wake_at(unheard);
+                out.wake_at(grace_end);
             }
         }
-        if self.unreachable && !before && mapped != Some(MemberState::Unreachable) {
+        if self.unreachable && !before && state != Some(MemberState::Unreachable) {
             out.emit(Event::Unreachable(holder.clone()));
         }
     }
@@ -345,16 +348,16 @@ impl Suspect {
     /// Returns whether a majority of the other voting replicas can't reach the suspect `holder`. A vote counts only
     /// if this replica reaches the voter. There must be two other voters: in a fleet of two, a replica that still
     /// renews its Lease keeps its buckets.
-    fn is_cut_off(&self, now: Moment, view: &View, holder: &Holder, most: Duration) -> bool {
+    fn is_cut_off(&self, now: Moment, view: &View, holder: &Holder, max_age: Duration) -> bool {
         let Some(map) = &view.map else {
             return false;
         };
         let (mut all, mut votes) = (0, 0);
         for voter in map.voters().filter(|voter| voter != holder) {
             all += 1;
-            let near = Some(&voter) == view.holder.as_ref() || view.reaches(&voter);
-            let vote = self.latest_vote(view, &voter, now, most);
-            votes += usize::from(near && vote.is_some_and(|link| link != Link::Reached));
+            let counts = Some(&voter) == view.identity.as_ref() || view.reaches(&voter);
+            let vote = self.latest_vote(view, &voter, now, max_age);
+            votes += usize::from(counts && vote.is_some_and(|link| link != Link::Reached));
         }
         all >= 2 && votes >= majority(all)
     }

@@ -6,18 +6,18 @@ use crate::{
 
 const LEADS: Role = Role {
     leads: true,
-    damped: None,
+    penalty_end: None,
 };
 const FOLLOWS: Role = Role {
     leads: false,
-    damped: None,
+    penalty_end: None,
 };
 
 /// Test setup with the state of pod 0 in a fleet. Pod 0 reaches all other pods.
 struct Rig {
     view: View,
-    evidence: Evidence,
-    chance: Chance,
+    evidence: Detector,
+    chance: Rng,
     out: Out,
 }
 
@@ -25,8 +25,8 @@ impl Rig {
     fn new(pods: usize, leader: usize) -> Self {
         let mut rig = Self {
             view: view(pods, leader),
-            evidence: Evidence::default(),
-            chance: Chance::new(1),
+            evidence: Detector::default(),
+            chance: Rng::new(1),
             out: out(),
         };
         for n in 1..pods {
@@ -39,7 +39,7 @@ impl Rig {
     fn link(&mut self, now: Moment, n: usize, link: Link) {
         self.view.links.insert(holder(n), link);
         self.evidence
-            .link(now, &self.view, &holder(n), link, &mut self.out);
+            .on_link(now, &self.view, &holder(n), link, &mut self.out);
     }
 
     fn vote(&mut self, now: Moment, from: usize, suspect: usize, link: Link, age: u64) {
@@ -48,11 +48,11 @@ impl Rig {
             link,
             age: ms(age).since(ms(0)),
         };
-        self.evidence.vote(now, &self.view, &holder(from), &vote);
+        self.evidence.on_vote(now, &self.view, &holder(from), &vote);
     }
 
     fn step(&mut self, now: Moment, role: Role) -> Vec<Op> {
-        self.view.contact.confirmed(now, now);
+        self.view.contact.on_renewal(now, now);
         self.out.clear_wake();
         self.evidence.step(now, &self.view, role, &mut self.out);
         asked(&mut self.out).into_iter().map(|(_, op)| op).collect()
@@ -60,21 +60,22 @@ impl Rig {
 
     fn answer(&mut self, sent: Moment, now: Moment, purpose: &Purpose, answer: &Answer) {
         for id in (1..200).map(crate::port::RequestId) {
-            self.out.answered(id);
+            self.out.take_pending(id);
         }
         let suspect = match purpose {
-            Purpose::Check(holder) | Purpose::Challenge(holder) | Purpose::Mark(holder, _) => {
+            Purpose::ReadPeer(holder) | Purpose::Challenge(holder) | Purpose::Mark(holder, _) => {
                 holder.clone()
             }
             other => panic!("{other:?}"),
         };
         if let Answer::Done(stored) = answer {
             let object = Object::Member(suspect.pod.clone());
-            self.view.observe(now, &object, Some(stored), Some(now));
+            self.view
+                .observe_lease(now, &object, Some(stored), Some(now));
         }
         let tools = (&self.view.timing.clone(), &mut self.chance, &mut self.out);
         self.evidence
-            .answered(now, &suspect, (purpose, sent), answer, tools);
+            .on_answer(now, &suspect, (purpose, sent), answer, tools);
         drain(&mut self.out);
     }
 
@@ -217,7 +218,7 @@ fn answered_challenges_back_off() {
         let answered = now.after(ms(300).since(ms(0)));
         let lease = stored(Record::Member(member(2)), &format!("r{round}"));
         rig.view
-            .observe(answered, &Object::Member(pod(2)), Some(&lease), None);
+            .observe_lease(answered, &Object::Member(pod(2)), Some(&lease), None);
         let mut next = answered;
         loop {
             rig.link(next, 2, Link::Silent);
@@ -226,9 +227,9 @@ fn answered_challenges_back_off() {
                 let version = format!("{n}-{round}-{}", next.0);
                 let lease = stored(Record::Member(member(n)), &version);
                 rig.view
-                    .observe(next, &Object::Member(pod(n)), Some(&lease), None);
+                    .observe_lease(next, &Object::Member(pod(n)), Some(&lease), None);
             }
-            rig.view.contact.confirmed(next, next);
+            rig.view.contact.on_renewal(next, next);
             rig.out.clear_wake();
             let mut probe = rig.evidence.clone();
             probe.step(next, &rig.view, LEADS, &mut rig.out);
@@ -236,7 +237,7 @@ fn answered_challenges_back_off() {
             assert_eq!(marked(&ops), None);
             if challenges(&ops) {
                 for id in (1..2000).map(crate::port::RequestId) {
-                    rig.out.answered(id);
+                    rig.out.take_pending(id);
                 }
                 break;
             }
@@ -256,7 +257,7 @@ fn open_challenge_is_adopted() {
     asked.challenge = Some(Challenge { by: holder(1) });
     let asked = stored(Record::Member(asked), "x");
     rig.view
-        .observe(secs(1), &Object::Member(pod(2)), Some(&asked), None);
+        .observe_lease(secs(1), &Object::Member(pod(2)), Some(&asked), None);
     rig.link(secs(1), 2, Link::Silent);
     assert_eq!(rig.step(secs(1), LEADS), []);
     rig.link(secs(2), 2, Link::Silent);
@@ -294,7 +295,7 @@ fn renewal_discards_evidence() {
     rig.answer(secs(1), secs(1), &mark, &Answer::Conflict);
     assert_eq!(rig.step(secs(1), LEADS), [Op::Read]);
     let lease = Answer::Done(stored(Record::Member(member(2)), "new"));
-    rig.answer(secs(1), secs(1), &Purpose::Check(holder(2)), &lease);
+    rig.answer(secs(1), secs(1), &Purpose::ReadPeer(holder(2)), &lease);
     assert_eq!(rig.step(secs(1), LEADS), [], "the votes are from before");
     rig.link(secs(2), 2, Link::Refused);
     rig.vote(secs(2), 1, 2, Link::Refused, 0);
@@ -309,7 +310,7 @@ fn stale_lease_is_marked_only_in_contact() {
         // The other one renews.
         let lease = stored(Record::Member(member(1)), &format!("a{at}"));
         rig.view
-            .observe(secs(at), &Object::Member(pod(1)), Some(&lease), None);
+            .observe_lease(secs(at), &Object::Member(pod(1)), Some(&lease), None);
         let ops = rig.step(secs(at), LEADS);
         if let Some(version) = marked(&ops) {
             first = Some((at, version.to_owned()));
@@ -325,11 +326,11 @@ fn stale_lease_is_marked_only_in_contact() {
 fn unreachable_member_without_lease_is_marked() {
     let mut rig = Rig::new(3, 0);
     rig.view
-        .observe(secs(1), &Object::Member(pod(1)), None, Some(secs(1)));
+        .observe_lease(secs(1), &Object::Member(pod(1)), None, Some(secs(1)));
     assert!(rig.step(secs(3), LEADS).is_empty(), "it is reached");
     rig.view.links.remove(&holder(1));
     rig.view
-        .observe(secs(4), &Object::Member(pod(2)), None, Some(secs(4)));
+        .observe_lease(secs(4), &Object::Member(pod(2)), None, Some(secs(4)));
     rig.view.links.remove(&holder(2));
     let ops = rig.step(ms(4_900), LEADS);
     let marks = |op: &Op, n| {
@@ -347,16 +348,16 @@ fn unreachable_member_without_lease_is_marked() {
 fn missing_leader_lease_is_read_once() {
     let mut rig = Rig::new(3, 1);
     assert_eq!(rig.step(secs(1), FOLLOWS), []);
-    rig.view.roster.remove(&pod(1));
-    rig.view.roster.remove(&pod(2));
+    rig.view.leases.remove(&pod(1));
+    rig.view.leases.remove(&pod(2));
     assert_eq!(rig.step(secs(2), FOLLOWS), [Op::Read], "the leader's alone");
-    let check = Purpose::Check(holder(1));
+    let check = Purpose::ReadPeer(holder(1));
     rig.answer(secs(2), secs(2), &check, &Answer::Unknown);
     let again = rig.step(secs(4), FOLLOWS);
     assert_eq!(again, [Op::Read], "the answer was lost");
     let found = Answer::Done(stored(Record::Member(member(1)), "m9"));
     rig.answer(secs(4), secs(4), &check, &found);
-    assert_eq!(rig.view.fate(&holder(1)), Fate::Alive);
+    assert_eq!(rig.view.liveness(&holder(1)), Liveness::Alive);
     assert_eq!(rig.step(secs(5), FOLLOWS), []);
 }
 
@@ -367,7 +368,7 @@ fn own_lease_is_not_read() {
     record.holder.as_mut().unwrap().incarnation = 9;
     let record = stored(Record::Leader(record), "by hand");
     rig.view
-        .observe(secs(1), &Object::Leader, Some(&record), None);
+        .observe_lease(secs(1), &Object::Leader, Some(&record), None);
     assert_eq!(rig.step(secs(2), FOLLOWS), []);
 }
 
@@ -376,7 +377,7 @@ fn followers_judge_only_the_leader_in_turn() {
     let mut rig = Rig::new(4, 1);
     rig.link(secs(1), 2, Link::Silent);
     assert_eq!(rig.step(secs(1), FOLLOWS), []);
-    let wait = rig.view.timing.step * rig.view.rank(1);
+    let wait = rig.view.timing.step * rig.view.election_rank(1);
     rig.link(secs(1), 1, Link::Silent);
     let turn = secs(1).after(wait);
     let ops = rig.step(turn, FOLLOWS);
@@ -385,7 +386,7 @@ fn followers_judge_only_the_leader_in_turn() {
     rig.link(secs(1), 1, Link::Silent);
     let damped = Role {
         leads: false,
-        damped: Some(secs(60)),
+        penalty_end: Some(secs(60)),
     };
     assert_eq!(rig.step(secs(1), damped), []);
 }
@@ -398,16 +399,16 @@ fn majority_cut_makes_member_unreachable() {
         for n in [1, 2] {
             let lease = stored(Record::Member(member(n)), &format!("{n}-{at}"));
             rig.view
-                .observe(secs(at), &Object::Member(pod(n)), Some(&lease), None);
+                .observe_lease(secs(at), &Object::Member(pod(n)), Some(&lease), None);
         }
         rig.link(secs(at), 2, Link::Silent);
         if at != 20 {
             // One lost vote doesn't matter.
             rig.vote(secs(at), 1, 2, Link::Silent, 0);
         }
-        rig.view.contact.confirmed(secs(at), secs(at));
+        rig.view.contact.on_renewal(secs(at), secs(at));
         rig.evidence.step(secs(at), &rig.view, LEADS, &mut rig.out);
-        if began.is_none() && rig.evidence.unreachable(&holder(2)) {
+        if began.is_none() && rig.evidence.is_unreachable(&holder(2)) {
             began = Some(at);
         }
         drain(&mut rig.out);
@@ -416,7 +417,7 @@ fn majority_cut_makes_member_unreachable() {
     rig.link(secs(50), 2, Link::Reached);
     rig.vote(secs(50), 1, 2, Link::Reached, 0);
     rig.step(secs(50), LEADS);
-    assert!(!rig.evidence.unreachable(&holder(2)));
+    assert!(!rig.evidence.is_unreachable(&holder(2)));
 }
 
 #[test]
@@ -425,9 +426,9 @@ fn in_a_fleet_of_two_nobody_is_unreachable() {
     for at in 0..100 {
         let lease = stored(Record::Member(member(1)), &format!("{at}"));
         rig.view
-            .observe(secs(at), &Object::Member(pod(1)), Some(&lease), None);
+            .observe_lease(secs(at), &Object::Member(pod(1)), Some(&lease), None);
         rig.link(secs(at), 1, Link::Silent);
         rig.step(secs(at), LEADS);
     }
-    assert!(!rig.evidence.unreachable(&holder(1)));
+    assert!(!rig.evidence.is_unreachable(&holder(1)));
 }

@@ -5,7 +5,7 @@ use super::super::{names::Holder, records::MemberState, view::View};
 /// Returns whether this replica may vote on whether others are dead: it is in the ShardMap, and reaches at least
 /// one other voter. Otherwise its own network may be broken, and only the API server can show who is dead.
 pub(super) fn may_vote(view: &View) -> bool {
-    let (Some(map), Some(me)) = (&view.map, &view.holder) else {
+    let (Some(map), Some(me)) = (&view.map, &view.identity) else {
         return false;
     };
     map.state(me).is_some_and(MemberState::votes)

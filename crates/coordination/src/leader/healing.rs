@@ -14,7 +14,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::super::{
-    chance::Chance,
+    chance::Rng,
     event::Event,
     message::Body,
     names::REACHABLE,
@@ -29,33 +29,33 @@ use base::Epoch;
 /// Minimum difference between the version of a recreated ShardMap and the highest version of the lost one that
 /// anybody remembers. The new version must also be higher than the last versions before the loss, which perhaps
 /// nobody who is left has seen. A fleet writes only a few versions a second, so this is enough.
-const LEAP: u64 = 1024;
+const VERSION_LEAP: u64 = 1024;
 
 /// Progress of recreating a lost ShardMap.
 #[derive(Clone, Debug)]
-pub(super) struct Healing {
-    number: u64,
+pub(super) struct Recovery {
+    query_id: u64,
     until: Moment,
-    highest: u64,
+    max_version: u64,
     /// Highest term (number of a leadership) in the copies of the lost ShardMap that other replicas have sent.
     term: u64,
     newest: Option<Arc<ShardMapSpec>>,
 }
 
-impl Healing {
+impl Recovery {
     /// Begins to recreate the lost ShardMap: asks all replicas, journals and statuses what they remember of it.
-    pub(super) fn begin(now: Moment, view: &View, chance: &mut Chance, out: &mut Out) -> Self {
-        let number = chance.next();
+    pub(super) fn begin(now: Moment, view: &View, rng: &mut Rng, out: &mut Out) -> Self {
+        let number = rng.next_u64();
         for (peer, _) in view.peers() {
             out.send(peer, Body::Recall { number });
         }
         out.push(Action::Survey);
-        let highest = view.highest_anywhere();
+        let highest = view.max_known_version();
         out.emit(Event::Healing { highest });
         Self {
-            number,
+            query_id: number,
             until: now.after(view.timing.recall),
-            highest,
+            max_version: highest,
             term: 0,
             newest: view.map.clone(),
         }
@@ -63,22 +63,22 @@ impl Healing {
 
     /// Returns until when the leader waits for other replicas, gateways' journals and Ingestors' statuses to tell
     /// what they know of the lost ShardMap. `None`: the wait is over.
-    pub(super) fn waits(&self, now: Moment) -> Option<Moment> {
+    pub(super) fn waiting_until(&self, now: Moment) -> Option<Moment> {
         (now < self.until).then_some(self.until)
     }
 
     /// Records an answer to the leader's query about the lost ShardMap, keeping the highest version and term and the
     /// newest copy. Answers to an earlier query are ignored. Journals and statuses answer without a `query_id`.
-    pub(super) fn remembered(
+    pub(super) fn on_recalled(
         &mut self,
-        number: Option<u64>,
+        query_id: Option<u64>,
         highest: u64,
         map: Option<&Arc<ShardMapSpec>>,
     ) {
-        if number.is_some_and(|number| number != self.number) || highest >= REACHABLE {
+        if query_id.is_some_and(|query_id| query_id != self.query_id) || highest >= REACHABLE {
             return;
         }
-        self.highest = self.highest.max(highest);
+        self.max_version = self.max_version.max(highest);
         let term = map.map_or(0, |map| map.term);
         if term < REACHABLE {
             self.term = self.term.max(term);
@@ -102,14 +102,14 @@ impl Healing {
 
     /// Returns a draft of the recreated ShardMap, with the owners of the newest known copy and new epochs (fencing
     /// tokens). Its version leaps past all known ones, by a random amount so that two leaders hardly ever collide.
-    pub(super) fn map(&self, view: &View, chance: &mut Chance) -> Option<ShardMapSpec> {
-        let leader = view.holder.clone()?;
+    pub(super) fn draft_map(&self, view: &View, rng: &mut Rng) -> Option<ShardMapSpec> {
+        let leader = view.identity.clone()?;
         // This replica may have seen a newer map itself since it asked.
-        let highest = self.highest.max(view.highest_anywhere());
+        let highest = self.max_version.max(view.max_known_version());
         let version = if highest == 0 || planted!(view.protocol, VersionRestarts) {
             0
         } else {
-            highest + LEAP + chance.next() % LEAP
+            highest + VERSION_LEAP + rng.next_u64() % VERSION_LEAP
         };
         let newest = self.newest.as_ref();
         let grants = newest.map_or_else(BTreeMap::new, |map| {

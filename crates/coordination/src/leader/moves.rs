@@ -13,20 +13,20 @@ use base::Bucket;
 /// Progress of the move of one bucket from its present owner to the next one.
 #[derive(Clone, Debug)]
 struct Track {
-    of: Move,
+    mv: Move,
     /// Deadline of the present stage of the bucket's move.
-    due: Moment,
+    deadline: Moment,
     /// When the bucket's owner reported that it has stopped work on it. `None`: not yet.
-    acknowledged: Option<Moment>,
+    acked_at: Option<Moment>,
 }
 
 /// Next step in the move of a bucket from its present owner to the next one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Turn {
+pub(super) enum Step {
     /// Nothing changes yet: the bucket's owner still has time to stop work on the bucket.
     Wait,
     /// The bucket's owner hasn't stopped work on the bucket in time. So it is now warned, after it was only asked.
-    Rise(Stage),
+    Escalate(Stage),
     /// The next version of the ShardMap gives the bucket to its next owner, because the present one has stopped
     /// work on it or had enough time to do so.
     Commit,
@@ -39,7 +39,7 @@ pub(super) struct Moves {
     /// Reports of owners that have stopped work on a bucket before this leader knows that the ShardMap with the
     /// bucket's move is stored. That happens if the owner's watch shows the ShardMap before the API server's answer
     /// reaches the leader that wrote it. Each report has its time, the owner, and the version of the ShardMap.
-    early: BTreeMap<Bucket, (Moment, Holder, u64)>,
+    early_acks: BTreeMap<Bucket, (Moment, Holder, u64)>,
 }
 
 impl Moves {
@@ -48,29 +48,29 @@ impl Moves {
     pub(super) fn track(&mut self, now: Moment, map: &ShardMapSpec, timing: &Timing) {
         self.tracks
             .retain(|bucket, _| map.moves.contains_key(bucket));
-        for (bucket, of) in &map.moves {
-            let known = self.tracks.get(bucket).filter(|track| track.of == *of);
+        for (bucket, mv) in &map.moves {
+            let known = self.tracks.get(bucket).filter(|track| track.mv == *mv);
             if known.is_some() {
                 continue;
             }
-            let same = self
+            let same_move = self
                 .tracks
                 .get(bucket)
-                .filter(|track| track.of.since == of.since && track.of.from == of.from);
-            let early = self.early.remove(bucket);
-            let acknowledged = same.and_then(|track| track.acknowledged).or_else(|| {
+                .filter(|track| track.mv.since == mv.since && track.mv.from == mv.from);
+            let early = self.early_acks.remove(bucket);
+            let acked_at = same_move.and_then(|track| track.acked_at).or_else(|| {
                 early
-                    .filter(|(_, from, version)| fits(of, from, *version))
+                    .filter(|(_, from, version)| ack_applies(mv, from, *version))
                     .map(|(at, ..)| at)
             });
-            let wait = match of.stage {
+            let wait = match mv.stage {
                 Stage::Ask => timing.ask,
                 Stage::Warn | Stage::Fence => timing.warn,
             };
             let track = Track {
-                of: of.clone(),
-                due: now.after(wait),
-                acknowledged,
+                mv: mv.clone(),
+                deadline: now.after(wait),
+                acked_at,
             };
             self.tracks.insert(*bucket, track);
         }
@@ -78,7 +78,7 @@ impl Moves {
 
     /// Records that the replica `from` has stopped work on a bucket (shard) that is to move, and returns whether that
     /// is new. A report that matches no known move is kept for later.
-    pub(super) fn acknowledged(
+    pub(super) fn record_ack(
         &mut self,
         now: Moment,
         bucket: Bucket,
@@ -86,84 +86,84 @@ impl Moves {
         version: u64,
     ) -> bool {
         let track = self.tracks.get_mut(&bucket);
-        let Some(track) = track.filter(|track| fits(&track.of, from, version)) else {
-            self.early.insert(bucket, (now, from.clone(), version));
+        let Some(track) = track.filter(|track| ack_applies(&track.mv, from, version)) else {
+            self.early_acks.insert(bucket, (now, from.clone(), version));
             return false;
         };
-        let news = track.acknowledged.is_none();
-        track.acknowledged.get_or_insert(now);
-        news
+        let is_new = track.acked_at.is_none();
+        track.acked_at.get_or_insert(now);
+        is_new
     }
 
     /// Records the acknowledgements that owners of moving buckets (shards) write into their member Leases when messages
     /// don't reach the leader, and returns how many are new. Only those for the ShardMap's present version count, since
     /// another version may list other moves.
-    pub(super) fn read<'a>(
+    pub(super) fn read_acks<'a>(
         &mut self,
         now: Moment,
         map: &ShardMapSpec,
         members: impl Iterator<Item = (&'a Holder, &'a MemberRecord)>,
     ) -> u64 {
-        let mut news = 0;
+        let mut new_acks = 0;
         for (holder, _) in members.filter(|(_, record)| record.released == map.version) {
-            for (bucket, _) in map.moves.iter().filter(|(_, of)| of.from == *holder) {
-                news += u64::from(self.acknowledged(now, *bucket, holder, map.version));
+            for (bucket, _) in map.moves.iter().filter(|(_, mv)| mv.from == *holder) {
+                new_acks += u64::from(self.record_ack(now, *bucket, holder, map.version));
             }
         }
-        news
+        new_acks
     }
 
     /// Returns until when the leader waits before it gives buckets to their next owners. Some of the present owners
     /// have stopped work already; if others do so soon, one new version of the ShardMap is enough for all of them.
     /// `None`: there is no reason to wait.
     pub(super) fn batch_deadline(&self, now: Moment, wait: Duration) -> Option<Moment> {
-        let first = self.tracks.values().filter_map(|track| track.acknowledged);
-        let until = first.min()?.after(wait);
-        let more = self
+        let acks = self.tracks.values().filter_map(|track| track.acked_at);
+        let until = acks.min()?.after(wait);
+        let expects_more = self
             .tracks
             .values()
-            .any(|track| track.acknowledged.is_none() && now < track.due);
-        (more && now < until).then_some(until)
+            .any(|track| track.acked_at.is_none() && now < track.deadline);
+        (expects_more && now < until).then_some(until)
     }
 
     /// Returns whether the owner of a moving bucket has reported that it stopped work on it.
     pub(super) fn is_acknowledged(&self, bucket: Bucket) -> bool {
         let track = self.tracks.get(&bucket);
-        track.is_some_and(|track| track.acknowledged.is_some())
+        track.is_some_and(|track| track.acked_at.is_some())
     }
 
     /// Returns the next step in the move of a bucket to its next owner.
-    pub(super) fn turn(&self, now: Moment, bucket: Bucket) -> Turn {
+    pub(super) fn next_step(&self, now: Moment, bucket: Bucket) -> Step {
         let Some(track) = self.tracks.get(&bucket) else {
-            return Turn::Wait;
+            return Step::Wait;
         };
-        if track.acknowledged.is_some() {
-            return Turn::Commit;
+        if track.acked_at.is_some() {
+            return Step::Commit;
         }
-        if now < track.due {
-            return Turn::Wait;
+        if now < track.deadline {
+            return Step::Wait;
         }
-        match track.of.stage {
-            Stage::Ask => Turn::Rise(Stage::Warn),
-            Stage::Warn | Stage::Fence => Turn::Commit,
+        match track.mv.stage {
+            Stage::Ask => Step::Escalate(Stage::Warn),
+            Stage::Warn | Stage::Fence => Step::Commit,
         }
     }
 
     /// Returns whether a deadline has passed by which the owner of a moving bucket should have stopped work on it.
     /// There is one deadline after the owner was asked to stop, and another one after it was warned.
-    pub(super) fn due(&self, now: Moment) -> bool {
-        self.tracks.values().any(|track| track.due <= now)
+    pub(super) fn is_overdue(&self, now: Moment) -> bool {
+        self.tracks.values().any(|track| track.deadline <= now)
     }
 
     /// Returns the next deadline for a stage of any bucket's move.
-    pub(super) fn next(&self, now: Moment) -> Option<Moment> {
-        let due = self.tracks.values().map(|track| track.due);
+    pub(super) fn next_deadline(&self, now: Moment) -> Option<Moment> {
+        let due = self.tracks.values().map(|track| track.deadline);
         due.filter(|due| *due > now).min()
     }
 }
 
 /// Returns whether the report of `from`, that it had stopped work on a bucket at the ShardMap's `version`, applies to
 /// the move `mv`. A report from before the move began doesn't: the replica may have resumed work since.
-fn fits(of: &Move, from: &Holder, version: u64) -> bool {
-    of.from == *from && version >= of.since
+fn ack_applies(mv: &Move, from: &Holder, version: u64) -> bool {
+    mv.from == *from && version >= mv.since
 }

@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use super::{
     super::{
         event::Event,
-        evidence::Evidence,
+        evidence::Detector,
         layout::{Assign, Balance, Layout, Wanted},
         names::{Holder, PodName, REACHABLE},
         port::Moment,
         protocol::planted,
         records::{Grant, Member, MemberRecord, MemberState, Move, ShardMapSpec, Stage},
         text::fit,
-        view::{Fate, View},
+        view::{Liveness, View},
     },
-    above,
-    moves::{Moves, Turn},
+    fences_out,
+    moves::{Moves, Step},
 };
 use base::{Bucket, Epoch};
 
@@ -24,7 +24,7 @@ pub(super) struct Plan<'a> {
     pub(super) now: Moment,
     pub(super) term: u64,
     pub(super) view: &'a View,
-    pub(super) evidence: &'a Evidence,
+    pub(super) detector: &'a Detector,
     pub(super) assign: Assign,
     pub(super) moves: &'a Moves,
     pub(super) fences: &'a BTreeMap<Bucket, (Epoch, Holder)>,
@@ -34,8 +34,8 @@ pub(super) struct Plan<'a> {
 
 impl Plan<'_> {
     /// Returns the next version of the ShardMap, and events to report. `None`: the present version needs no change.
-    pub(super) fn next(&self, map: &ShardMapSpec) -> (Option<ShardMapSpec>, Vec<Event>) {
-        let Some(me) = self.view.holder.clone() else {
+    pub(super) fn next_map(&self, map: &ShardMapSpec) -> (Option<ShardMapSpec>, Vec<Event>) {
+        let Some(me) = self.view.identity.clone() else {
             return (None, Vec::new());
         };
         let mut events = Vec::new();
@@ -44,20 +44,20 @@ impl Plan<'_> {
             leader: me,
             ..map.clone()
         };
-        let fenced = self.fenced(map, &mut events);
+        let fenced = self.fenced_buckets(map, &mut events);
         // The new version is also the epoch (fencing token) of reassigned buckets, so it must exceed stored epochs.
-        let floor = fenced.iter().map(|(_, epoch)| epoch.0);
-        let version = floor.fold(map.version, u64::max) + 1;
-        self.members(&mut next);
-        let layout = (self.assign)(&self.wanted(&next));
+        let stored_epochs = fenced.iter().map(|(_, epoch)| epoch.0);
+        let version = stored_epochs.fold(map.version, u64::max) + 1;
+        self.update_members(&mut next);
+        let layout = (self.assign)(&self.assign_input(&next));
         self.assign_orphans(&mut next, &layout, version);
-        self.advance(&mut next, version, &mut events);
+        self.advance_moves(&mut next, version, &mut events);
         self.request_moves(&mut next, &layout, version);
         for (bucket, _) in &fenced {
             reissue(&mut next, *bucket, version);
             events.push(Event::Reissued(*bucket));
         }
-        for bucket in self.view.odd.keys() {
+        for bucket in self.view.edited.keys() {
             reissue(&mut next, *bucket, version);
         }
         if next == *map {
@@ -77,11 +77,11 @@ impl Plan<'_> {
 
     /// Returns the buckets (shards) that need a new epoch (fencing token), because a journal or a status refuses their
     /// owner's writes, each with the epoch that is stored there.
-    fn fenced(&self, map: &ShardMapSpec, events: &mut Vec<Event>) -> Vec<(Bucket, Epoch)> {
-        let mut passed = Vec::new();
+    fn fenced_buckets(&self, map: &ShardMapSpec, events: &mut Vec<Event>) -> Vec<(Bucket, Epoch)> {
+        let mut fenced = Vec::new();
         for (bucket, (epoch, holder)) in self.fences {
             let grant = map.grants.get(bucket);
-            if !grant.is_some_and(|grant| above(*epoch, holder, grant)) {
+            if !grant.is_some_and(|grant| fences_out(*epoch, holder, grant)) {
                 continue;
             }
             // An epoch above this one would use up the version numbers of the whole fleet.
@@ -91,32 +91,32 @@ impl Plan<'_> {
                     epoch: *epoch,
                 });
             } else {
-                passed.push((*bucket, *epoch));
+                fenced.push((*bucket, *epoch));
             }
         }
-        passed
+        fenced
     }
 
     /// Updates the members in the ShardMap from their Leases: their states, who joins, and who is removed.
-    fn members(&self, next: &mut ShardMapSpec) {
+    fn update_members(&self, next: &mut ShardMapSpec) {
         let view = self.view;
         for (pod, member) in &mut next.members {
             let holder = Holder {
                 pod: pod.clone(),
                 incarnation: member.incarnation,
             };
-            let record = view.record(pod).filter(|record| record.holder == holder);
-            member.state = self.state(&holder, record, member.state);
+            let record = view.lease_of(pod).filter(|record| record.holder == holder);
+            member.state = self.member_state(&holder, record, member.state);
         }
         next.members.retain(|pod, member| {
-            let buried = view
-                .roster
+            let has_no_lease = view
+                .leases
                 .get(pod)
                 .is_none_or(|observed| observed.resource_version.is_none());
-            member.state.lives() || !buried
+            member.state.lives() || !has_no_lease
         });
-        let me = view.holder.iter().filter_map(|me| {
-            let record = view.record(&me.pod)?;
+        let me = view.identity.iter().filter_map(|me| {
+            let record = view.lease_of(&me.pod)?;
             (record.holder == *me && view.ready && !view.draining).then_some((me, record))
         });
         let others = view
@@ -134,24 +134,24 @@ impl Plan<'_> {
     }
 
     /// Returns a member's state in the next ShardMap, from its liveness, its Lease (`record`) and its previous state.
-    fn state(
+    fn member_state(
         &self,
         holder: &Holder,
         record: Option<&MemberRecord>,
         before: MemberState,
     ) -> MemberState {
-        let me = self.view.holder.as_ref() == Some(holder);
-        if !me && self.view.fate(holder) == Fate::Dead {
+        let is_me = self.view.identity.as_ref() == Some(holder);
+        if !is_me && self.view.liveness(holder) == Liveness::Dead {
             return MemberState::Down;
         }
-        let drains = if me {
+        let drains = if is_me {
             self.view.draining
         } else {
             record.map_or(before == MemberState::Draining, |record| record.draining)
         };
         if drains {
             MemberState::Draining
-        } else if self.evidence.unreachable(holder) {
+        } else if self.detector.is_unreachable(holder) {
             MemberState::Unreachable
         } else if before.lives() {
             MemberState::Active
@@ -172,8 +172,8 @@ impl Plan<'_> {
     }
 
     /// Returns the input for the assignment of buckets to the members of the ShardMap `next`.
-    fn wanted(&self, next: &ShardMapSpec) -> Wanted {
-        let wanted = self.view.wanted(next);
+    fn assign_input(&self, next: &ShardMapSpec) -> Wanted {
+        let wanted = self.view.assign_input(next);
         Wanted {
             loads: self.loads.clone(),
             balance: self.balance,
@@ -204,57 +204,57 @@ impl Plan<'_> {
     }
 
     /// Advances each move of a bucket (shard) to another pod: completes it, warns a slow owner, or cancels it.
-    fn advance(&self, next: &mut ShardMapSpec, version: u64, events: &mut Vec<Event>) {
-        for (bucket, of) in next.moves.clone() {
+    fn advance_moves(&self, next: &mut ShardMapSpec, version: u64, events: &mut Vec<Event>) {
+        for (bucket, mv) in next.moves.clone() {
             let owner = next.grants.get(&bucket).map(|grant| &grant.owner);
-            let taker = next.state(&of.to) == Some(MemberState::Active);
-            if owner != Some(&of.from) || !taker {
+            let can_take = next.state(&mv.to) == Some(MemberState::Active);
+            if owner != Some(&mv.from) || !can_take {
                 // The move is called off: the owner keeps the bucket.
                 next.moves.remove(&bucket);
                 continue;
             }
             let skip = planted!(self.view.protocol, SkipAcknowledgement);
-            let turn = if skip {
-                Turn::Commit
+            let step = if skip {
+                Step::Commit
             } else {
-                self.moves.turn(self.now, bucket)
+                self.moves.next_step(self.now, bucket)
             };
             let slow = |stage| Event::Slow {
                 bucket,
-                owner: of.from.clone(),
+                owner: mv.from.clone(),
                 stage,
             };
-            match turn {
-                Turn::Wait => {}
-                Turn::Rise(stage) => {
+            match step {
+                Step::Wait => {}
+                Step::Escalate(stage) => {
                     events.push(slow(stage));
-                    next.moves.insert(bucket, Move { stage, ..of });
+                    next.moves.insert(bucket, Move { stage, ..mv });
                 }
-                Turn::Commit => {
+                Step::Commit => {
                     if !skip && !self.moves.is_acknowledged(bucket) {
                         events.push(slow(Stage::Fence));
                     }
                     next.moves.remove(&bucket);
-                    self.grant(next, bucket, of.to, version);
+                    self.grant(next, bucket, mv.to, version);
                 }
             }
         }
     }
 
     /// Returns whether this leader reaches a replica, so that the replica hears at once of changes to its buckets.
-    fn reached(&self, holder: &Holder) -> bool {
-        self.view.holder.as_ref() == Some(holder) || self.view.reaches(holder)
+    fn reaches(&self, holder: &Holder) -> bool {
+        self.view.identity.as_ref() == Some(holder) || self.view.reaches(holder)
     }
 
     /// Adds to the ShardMap which buckets are to move to other pods, up to the number that may move at the same
     /// time (by default a quarter of all). Buckets of pods that are being drained or can't be reached come first,
     /// then those whose move balances the load.
     fn request_moves(&self, next: &mut ShardMapSpec, layout: &Layout, version: u64) {
-        let most = usize::from(next.buckets)
+        let limit = usize::from(next.buckets)
             * usize::try_from(self.view.timing.moving_permille).unwrap_or(1000)
             / 1000;
-        let mut room = most.max(1).saturating_sub(next.moves.len());
-        let (mut leaving, mut better) = (Vec::new(), Vec::new());
+        let mut room = limit.max(1).saturating_sub(next.moves.len());
+        let (mut evictions, mut balancing) = (Vec::new(), Vec::new());
         for (bucket, place) in layout {
             let Some(grant) = next.grants.get(bucket) else {
                 continue;
@@ -262,7 +262,7 @@ impl Plan<'_> {
             if grant.owner == place.owner || next.moves.contains_key(bucket) {
                 continue;
             }
-            let of = Move {
+            let mv = Move {
                 from: grant.owner.clone(),
                 to: place.owner.clone(),
                 since: version,
@@ -271,22 +271,22 @@ impl Plan<'_> {
             match next.state(&grant.owner) {
                 // A move for balance needs both pods reachable: otherwise news arrives late, and loads are outdated.
                 Some(MemberState::Active) => {
-                    if self.reached(&of.from) && self.reached(&of.to) {
-                        better.push((*bucket, of));
+                    if self.reaches(&mv.from) && self.reaches(&mv.to) {
+                        balancing.push((*bucket, mv));
                     }
                 }
                 Some(MemberState::Draining | MemberState::Unreachable) => {
-                    leaving.push((*bucket, of));
+                    evictions.push((*bucket, mv));
                 }
                 Some(MemberState::Down) | None => {}
             }
         }
-        for (bucket, of) in leaving.into_iter().chain(better) {
+        for (bucket, mv) in evictions.into_iter().chain(balancing) {
             if room == 0 {
                 break;
             }
             room -= 1;
-            next.moves.insert(bucket, of);
+            next.moves.insert(bucket, mv);
         }
     }
 }

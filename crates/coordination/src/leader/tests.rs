@@ -2,9 +2,10 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
-use super::{moves::Turn, *};
+use super::{moves::Step, *};
 use crate::{
     assign::assign,
+    chance::Rng,
     names::MOST,
     port::{Link, Record},
     protocol::Protocol,
@@ -16,7 +17,7 @@ use crate::{
 /// Test setup with the present ShardMap and all from which the leader plans the next one.
 struct Rig {
     view: View,
-    evidence: Evidence,
+    evidence: Detector,
     moves: Moves,
     fences: BTreeMap<Bucket, (Epoch, Holder)>,
     loads: BTreeMap<Bucket, u32>,
@@ -32,7 +33,7 @@ impl Rig {
         let mut rig = Self {
             map: map(pods),
             view,
-            evidence: Evidence::default(),
+            evidence: Detector::default(),
             moves: Moves::default(),
             fences: BTreeMap::new(),
             loads: BTreeMap::new(),
@@ -47,14 +48,14 @@ impl Rig {
             now,
             term: 1,
             view: &self.view,
-            evidence: &self.evidence,
+            detector: &self.evidence,
             assign,
             moves: &self.moves,
             fences: &self.fences,
             loads: &self.loads,
             balance: Balance::Free,
         };
-        plan.next(&self.map)
+        plan.next_map(&self.map)
     }
 
     /// Replaces the present ShardMap by the next version that the leader plans. Returns what the leader reports to
@@ -73,7 +74,7 @@ impl Rig {
             self.moves.track(now, &self.map, &self.view.timing);
             for (bucket, of) in &self.map.moves {
                 self.moves
-                    .acknowledged(secs(0), *bucket, &of.from, self.map.version);
+                    .record_ack(secs(0), *bucket, &of.from, self.map.version);
             }
             if self.take(now).is_none() {
                 return;
@@ -87,7 +88,7 @@ impl Rig {
         change(&mut record);
         let version = format!("{n}-{}", self.view.changes);
         let record = stored(Record::Member(record), &version);
-        self.view.observe(
+        self.view.observe_lease(
             secs(0),
             &Object::Member(pod(n)),
             Some(&record),
@@ -213,12 +214,12 @@ fn a_move_waits_for_the_owner_or_its_deadlines() {
     assert_eq!(rig.next(secs(2)).0, None);
     // An acknowledgement at a version that did not list this move yet doesn't count.
     rig.moves
-        .acknowledged(secs(0), asked[0], &holder(2), rig.map.version - 1);
+        .record_ack(secs(0), asked[0], &holder(2), rig.map.version - 1);
     rig.moves
-        .acknowledged(secs(0), asked[0], &holder(1), rig.map.version);
+        .record_ack(secs(0), asked[0], &holder(1), rig.map.version);
     assert_eq!(rig.next(secs(2)).0, None);
     rig.moves
-        .acknowledged(secs(0), asked[0], &holder(2), rig.map.version);
+        .record_ack(secs(0), asked[0], &holder(2), rig.map.version);
     let old = rig.map.clone();
     rig.take(secs(2)).unwrap();
     assert_follows(&old, &rig.map);
@@ -266,7 +267,7 @@ fn release_in_lease_counts_for_its_version() {
         };
         let read = rig
             .moves
-            .read(secs(1), &map, [(&holder(2), &input_count)].into_iter());
+            .read_acks(secs(1), &map, [(&holder(2), &input_count)].into_iter());
         assert_eq!(usize::try_from(read).unwrap(), news, "{released}");
     }
     let mut listed = map.moves.keys();
@@ -310,7 +311,7 @@ fn acknowledgements_are_gathered_for_one_write() {
     let (last, others) = asked.split_last().unwrap();
     for (at, bucket) in (1001..).zip(others) {
         rig.moves
-            .acknowledged(ms(at), *bucket, &holder(2), rig.map.version);
+            .record_ack(ms(at), *bucket, &holder(2), rig.map.version);
     }
     let until = Some(ms(1011));
     assert_eq!(
@@ -324,7 +325,7 @@ fn acknowledgements_are_gathered_for_one_write() {
         "and no longer"
     );
     rig.moves
-        .acknowledged(ms(1006), *last, &holder(2), rig.map.version);
+        .record_ack(ms(1006), *last, &holder(2), rig.map.version);
     assert_eq!(
         rig.moves.batch_deadline(ms(1006), wait),
         None,
@@ -340,10 +341,10 @@ fn early_acknowledgement_counts() {
     let next = next.unwrap();
     let bucket = *next.moves.keys().next().unwrap();
     rig.moves
-        .acknowledged(secs(0), bucket, &holder(2), next.version);
+        .record_ack(secs(0), bucket, &holder(2), next.version);
     rig.map = next;
     rig.moves.track(secs(1), &rig.map, &Timing::default());
-    assert_eq!(rig.moves.turn(secs(1), bucket), Turn::Commit);
+    assert_eq!(rig.moves.next_step(secs(1), bucket), Step::Commit);
 }
 
 #[test]
@@ -401,15 +402,16 @@ fn the_dead_leave_the_map_when_their_lease_is_deleted() {
     rig.settle(secs(1));
     assert_eq!(rig.map.state(&holder(1)), Some(MemberState::Down));
     let object = Object::Member(pod(1));
-    rig.view.observe(secs(700), &object, None, Some(secs(700)));
+    rig.view
+        .observe_lease(secs(700), &object, None, Some(secs(700)));
     rig.settle(secs(700));
     assert_eq!(rig.map.state(&holder(1)), None);
 }
 
 #[test]
 fn recreated_map_exceeds_remembered_versions() {
-    let (mut view, mut chance, mut out) = (view(3, 0), Chance::new(1), out());
-    let mut healing = Healing::begin(secs(1), &view, &mut chance, &mut out);
+    let (mut view, mut rng, mut out) = (view(3, 0), Rng::new(1), out());
+    let mut healing = Recovery::begin(secs(1), &view, &mut rng, &mut out);
     let actions = drain(&mut out);
     let asked = actions.iter().filter_map(|action| match action {
         crate::port::Action::Send { message, .. } => match message.body {
@@ -420,23 +422,23 @@ fn recreated_map_exceeds_remembered_versions() {
     });
     let numbers: Vec<u64> = asked.collect();
     assert_eq!(numbers.len(), 2);
-    assert!(healing.waits(secs(1)).is_some());
-    assert_eq!(healing.waits(secs(2)), None);
+    assert!(healing.waiting_until(secs(1)).is_some());
+    assert_eq!(healing.waiting_until(secs(2)), None);
     let mut newer = map(3);
     newer.version = 77;
     newer.grants.get_mut(&Bucket(0)).unwrap().owner = holder(2);
     newer.term = 9;
     let newer = Arc::new(newer);
-    healing.remembered(Some(numbers[0] + 1), 5000, None);
-    healing.remembered(Some(numbers[0]), 80, Some(&newer));
-    healing.remembered(None, 900, None);
-    healing.remembered(None, MOST, None);
+    healing.on_recalled(Some(numbers[0] + 1), 5000, None);
+    healing.on_recalled(Some(numbers[0]), 80, Some(&newer));
+    healing.on_recalled(None, 900, None);
+    healing.on_recalled(None, MOST, None);
     assert_eq!(
         healing.term(),
         9,
         "what is to come is written under a higher one"
     );
-    let made = healing.map(&view, &mut chance).unwrap();
+    let made = healing.draft_map(&view, &mut rng).unwrap();
     assert!(
         (900 + 1024..900 + 2048).contains(&made.version),
         "{}",
@@ -449,18 +451,18 @@ fn recreated_map_exceeds_remembered_versions() {
             .all(|grant| grant.epoch.0 == made.version + 1)
     );
     // A map that was seen, and lost, since all were asked.
-    view.highest = 5_000;
-    let made = healing.map(&view, &mut chance).unwrap();
+    view.max_version = 5_000;
+    let made = healing.draft_map(&view, &mut rng).unwrap();
     assert!(made.version > 5_000, "{}", made.version);
 }
 
 #[test]
 fn the_first_map_of_a_fleet_begins_at_one() {
     let mut view = View::new(me(0), Timing::default(), Protocol::default());
-    view.holder = Some(holder(0));
-    let mut chance = Chance::new(1);
-    let healing = Healing::begin(secs(1), &view, &mut chance, &mut out());
-    assert_eq!(healing.map(&view, &mut chance).unwrap().version, 0);
+    view.identity = Some(holder(0));
+    let mut rng = Rng::new(1);
+    let healing = Recovery::begin(secs(1), &view, &mut rng, &mut out());
+    assert_eq!(healing.draft_map(&view, &mut rng).unwrap().version, 0);
 }
 
 /// Random event in a simulated fleet.
@@ -525,7 +527,7 @@ proptest! {
                 Fall::Acknowledges(n) => {
                     let of = rig.map.moves.iter().nth(n).map(|(b, of)| (*b, of.from.clone()));
                     if let Some((bucket, from)) = of {
-                        rig.moves.acknowledged(secs(0), bucket, &from, rig.map.version);
+                        rig.moves.record_ack(secs(0), bucket, &from, rig.map.version);
                     }
                 }
                 Fall::Waits(time) => now = now.after(Duration::from_secs(time)),
@@ -581,7 +583,7 @@ fn two_maps_of_one_version_are_both_passed() {
     let other = stored(Record::Map(other.into()), "other");
     for _ in 0..2 {
         view.observe_map(secs(20), Some(&other), Some(secs(19)));
-        assert_eq!(view.highest_anywhere(), version + 1);
+        assert_eq!(view.max_known_version(), version + 1);
     }
     let mut next = (**view.map.as_ref().unwrap()).clone();
     next.version += 1;

@@ -75,9 +75,9 @@ fn release_is_acknowledged_until_taken() {
         [],
         "not before its workers have stopped"
     );
-    owner.released(secs(1), (bucket, Epoch(7)), &view, &mut out);
+    owner.on_released(secs(1), (bucket, Epoch(7)), &view, &mut out);
     assert_eq!(drain(&mut out), [], "of another time");
-    owner.released(secs(1), (bucket, epoch), &view, &mut out);
+    owner.on_released(secs(1), (bucket, epoch), &view, &mut out);
     let expected = [(holder(1), 2), (holder(2), 2)];
     assert_eq!(acknowledged(&drain(&mut out)), expected);
     owner.step(secs(1), &view, assign, &mut out);
@@ -112,29 +112,17 @@ fn lease_carries_unheard_release() {
         moving(&mut map, 0, 1);
         moving(&mut map, 3, 1);
         carry(&mut owner, &mut view, map.clone(), &mut out);
-        owner.released(secs(1), (Bucket(0), Epoch(1)), &view, &mut out);
+        owner.on_released(secs(1), (Bucket(0), Epoch(1)), &view, &mut out);
         owner.step(secs(1), &view, assign, &mut out);
-        assert_eq!(
-            owner.unacknowledged_version(secs(9), &view),
-            0,
-            "one still works"
-        );
-        owner.released(secs(1), (Bucket(3), Epoch(1)), &view, &mut out);
+        assert_eq!(owner.ack_version(secs(9), &view), 0, "one still works");
+        owner.on_released(secs(1), (Bucket(3), Epoch(1)), &view, &mut out);
         let expected = if reached { 0 } else { map.version };
-        assert_eq!(owner.unacknowledged_version(secs(1), &view), expected);
-        assert_eq!(
-            owner.unacknowledged_version(secs(2), &view),
-            map.version,
-            "not taken"
-        );
+        assert_eq!(owner.ack_version(secs(1), &view), expected);
+        assert_eq!(owner.ack_version(secs(2), &view), map.version, "not taken");
         map.version += 1;
         map.moves.clear();
         carry(&mut owner, &mut view, map, &mut out);
-        assert_eq!(
-            owner.unacknowledged_version(secs(9), &view),
-            0,
-            "it is over"
-        );
+        assert_eq!(owner.ack_version(secs(9), &view), 0, "it is over");
     }
 }
 
@@ -153,7 +141,7 @@ fn resumes_only_own_unmoving_buckets() {
         !actions.contains(&Action::Own { bucket, epoch }),
         "they still stop"
     );
-    owner.released(secs(1), (bucket, epoch), &view, &mut out);
+    owner.on_released(secs(1), (bucket, epoch), &view, &mut out);
     assert_eq!(drain(&mut out), [Action::Own { bucket, epoch }]);
 }
 
@@ -254,7 +242,7 @@ proptest! {
                 }
                 Step::Stopped => {
                     if let Some(epoch) = stopping.take() {
-                        owner.released(secs(1), (bucket, epoch), &view, &mut out);
+                        owner.on_released(secs(1), (bucket, epoch), &view, &mut out);
                     }
                     owner.step(secs(1), &view, assign, &mut out);
                     drain(&mut out)

@@ -119,8 +119,8 @@ fn unknown_name_lists_known_ones() {
 #[test]
 fn names_are_like_their_siblings() {
     let mut wanted = fleet();
-    add(&mut wanted);
-    add(&mut wanted);
+    add_pod(&mut wanted);
+    add_pod(&mut wanted);
     let names: Vec<&str> = wanted
         .candidates
         .keys()
@@ -128,7 +128,7 @@ fn names_are_like_their_siblings() {
         .collect();
     assert_eq!(names, ["core-0", "core-1", "core-2", "core-3", "core-4"]);
     let mut single = Wanted::default();
-    add(&mut single);
+    add_pod(&mut single);
     assert_eq!(&*single.candidates.keys().next().unwrap().pod.0, "new-0");
 }
 

@@ -10,8 +10,8 @@ use crate::{
 
 struct Rig {
     view: View,
-    register: Register,
-    chance: Chance,
+    register: Membership,
+    chance: Rng,
     out: Out,
     purpose: Option<Purpose>,
     sent: Moment,
@@ -21,9 +21,9 @@ impl Rig {
     fn new() -> Self {
         let mut view = View::new(me(0), Timing::default(), Protocol::default());
         view.stored_map = ObjectState::Absent;
-        let mut chance = Chance::new(1);
+        let mut chance = Rng::new(1);
         Self {
-            register: Register::new(&view, &mut chance),
+            register: Membership::new(&view, &mut chance),
             view,
             chance,
             out: out(),
@@ -42,7 +42,7 @@ impl Rig {
         assert_eq!(object, Object::Member(pod(0)));
         self.purpose = Some(match &op {
             Op::Read => Purpose::Read,
-            _ if self.view.holder.is_none() => Purpose::Claim,
+            _ if self.view.identity.is_none() => Purpose::Join,
             _ => Purpose::Renew,
         });
         self.sent = now;
@@ -52,13 +52,13 @@ impl Rig {
     fn answer(&mut self, now: Moment, answer: Answer) -> Option<Death> {
         let number = (1..100).map(super::super::port::RequestId);
         for id in number {
-            self.out.answered(id);
+            self.out.take_pending(id);
         }
         let asked = (self.purpose.as_ref().unwrap(), self.sent);
         let tools = (&mut self.chance, &mut self.out);
         let death = self
             .register
-            .answered(now, asked, &answer, &mut self.view, tools);
+            .on_answer(now, asked, &answer, &mut self.view, tools);
         drain(&mut self.out);
         death
     }
@@ -83,7 +83,7 @@ impl Rig {
         assert_eq!(rig.step(secs(1)), Some(Op::Read));
         rig.answer(secs(1), Answer::Absent);
         rig.write(secs(1), "1");
-        assert_eq!(rig.view.holder, Some(holder(0)));
+        assert_eq!(rig.view.identity, Some(holder(0)));
         rig
     }
 }
@@ -102,15 +102,15 @@ fn written(op: Op) -> (MemberRecord, Option<ResourceVersion>) {
 #[test]
 fn only_its_own_writes_renew() {
     let mut rig = Rig::live();
-    let renewed = rig.register.renewed();
-    rig.purpose = Some(Purpose::Check(holder(0)));
+    let renewed = rig.register.renewed_at();
+    rig.purpose = Some(Purpose::ReadPeer(holder(0)));
     rig.sent = secs(3);
     let mut record = member(0);
-    record.claim = rig.register.claim;
+    record.claim = rig.register.nonce;
     rig.answer(secs(3), Answer::Done(stored(Record::Member(record), "1")));
-    assert_eq!(rig.register.renewed(), renewed);
+    assert_eq!(rig.register.renewed_at(), renewed);
     rig.write(secs(7), "2");
-    assert_eq!(rig.register.renewed(), Some(secs(7)));
+    assert_eq!(rig.register.renewed_at(), Some(secs(7)));
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn a_claim_without_an_answer_is_never_used() {
     // It was done after all.
     let done = stored(Record::Member(lost.clone()), "1");
     rig.answer(secs(2), Answer::Done(done));
-    assert_eq!(rig.view.holder, None);
+    assert_eq!(rig.view.identity, None);
     let (record, at) = rig.write(secs(3), "2");
     assert_eq!(record.holder.incarnation, lost.holder.incarnation + 1);
     assert_eq!(at.as_deref(), Some("1"));
@@ -174,10 +174,10 @@ fn a_claim_without_an_answer_is_never_used() {
 fn renews_in_time_at_known_version() {
     let mut rig = Rig::live();
     assert_eq!(rig.step(secs(2)), None);
-    assert_eq!(rig.out.wake(), Some(secs(6)));
+    assert_eq!(rig.out.next_wake(), Some(secs(6)));
     let (record, at) = rig.write(secs(6), "2");
     assert_eq!((record.renewals, at.as_deref()), (1, Some("1")));
-    assert_eq!(rig.register.renewed(), Some(secs(6)));
+    assert_eq!(rig.register.renewed_at(), Some(secs(6)));
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn challenge_is_answered_during_renewal() {
 #[test]
 fn mark_leads_to_higher_incarnation() {
     let mut rig = Rig::live();
-    let Stand::There(_, Some(mine)) = rig.register.stand.clone() else {
+    let OwnLease::Present(_, Some(mine)) = rig.register.lease.clone() else {
         panic!("it has a Lease");
     };
     let marked = MemberRecord {
@@ -209,9 +209,9 @@ fn mark_leads_to_higher_incarnation() {
     let marked = stored(Record::Member(marked), "2");
     let death = rig.register.on_lease_seen(&rig.view, Some(&marked));
     assert_eq!(death, Some(Death::Marked));
-    rig.view.holder = None;
-    rig.register.die(secs(2), &mut rig.chance);
-    assert_eq!(rig.register.renewed(), None);
+    rig.view.identity = None;
+    rig.register.reset_identity(secs(2), &mut rig.chance);
+    assert_eq!(rig.register.renewed_at(), None);
     // Its copy of the Lease is old: the claim on it fails, and is made on what is read.
     rig.step(secs(2)).unwrap();
     rig.answer(secs(2), Answer::Conflict);
@@ -280,11 +280,11 @@ fn the_map_can_end_a_life_too() {
     let mut rig = Rig::live();
     let mut map = map(1);
     rig.view.follow(secs(1), map.clone().into());
-    assert_eq!(Register::mapped(&rig.view), None);
+    assert_eq!(Membership::death_in_map(&rig.view), None);
     map.version = 2;
     map.members.get_mut(&pod(0)).unwrap().state = crate::records::MemberState::Down;
     rig.view.follow(secs(1), map.into());
-    assert_eq!(Register::mapped(&rig.view), Some(Death::Down));
+    assert_eq!(Membership::death_in_map(&rig.view), Some(Death::Down));
 }
 
 #[test]
@@ -296,7 +296,7 @@ fn retries_are_capped_at_a_second() {
         rig.answer(now, Answer::Unknown);
         rig.out.clear_wake();
         assert_eq!(rig.step(now), None);
-        let next = rig.out.wake().unwrap();
+        let next = rig.out.next_wake().unwrap();
         assert!(next.since(now) <= Timing::default().retry_most);
         now = next;
     }

@@ -7,7 +7,7 @@ use super::{
         names::{HEALABLE, Holder, MOST},
         port::{Link, Moment},
         protocol::planted,
-        view::Fate,
+        view::Liveness,
     },
     Replica,
 };
@@ -15,35 +15,37 @@ use base::{Bucket, Epoch};
 
 impl Replica {
     /// Records whether this replica can reach the replica `holder`, and passes that on to the failure detector.
-    pub(super) fn link(&mut self, now: Moment, holder: Holder, link: Link) {
-        if holder.pod == self.view.me.pod || self.view.fate(&holder) == Fate::Dead {
+    pub(super) fn on_link(&mut self, now: Moment, holder: Holder, link: Link) {
+        if holder.pod == self.view.me.pod || self.view.liveness(&holder) == Liveness::Dead {
             return;
         }
         let before = self.view.links.insert(holder.clone(), link);
         self.view.changes += u64::from(before != Some(link));
-        if link == Link::Reached && before != Some(link) && self.view.highest > 0 {
+        if link == Link::Reached && before != Some(link) && self.view.max_version > 0 {
             // The peer may have just started, and may become leader on a map restored from a backup. Every message
             // carries the highest version that its sender has seen, so an empty one (`Hint`) warns the peer.
             self.out.send(&holder, Body::Hint);
         }
-        self.evidence
-            .link(now, &self.view, &holder, link, &mut self.out);
+        self.detector
+            .on_link(now, &self.view, &holder, link, &mut self.out);
     }
 
     /// Validates a message from another replica, and routes it to the part of this replica that it concerns.
-    pub(super) fn message(&mut self, now: Moment, from: &Holder, message: Message) {
-        if let Some(why) = self.refuses(from, &message) {
+    pub(super) fn on_message(&mut self, now: Moment, from: &Holder, message: Message) {
+        if let Some(why) = self.rejection(from, &message) {
             *self.ignored.entry(why).or_default() += 1;
-            if self.refused.insert((from.pod.clone(), why)) {
+            if self.logged_senders.insert((from.pod.clone(), why)) {
                 let from = from.clone();
                 self.out.emit(Event::Ignored { from, why });
             }
             return;
         }
         // The sender has seen a newer ShardMap: schedule a read, but only once for each version.
-        if message.version > self.view.highest.max(self.view.hinted) && message.version < HEALABLE {
-            self.view.hinted = message.version;
-            self.hint = Some(now.after(self.view.timing.hint));
+        if message.version > self.view.max_version.max(self.view.peer_version)
+            && message.version < HEALABLE
+        {
+            self.view.peer_version = message.version;
+            self.read_map_at = Some(now.after(self.view.timing.hint));
         }
         // Planted bug for tests: the message counts as one from the pod's current incarnation.
         let mistaken = planted!(self.view.protocol, OldMessageAccepted)
@@ -52,9 +54,9 @@ impl Replica {
         let from = mistaken.as_ref().unwrap_or(from);
         match message.body {
             Body::Hint => {}
-            Body::Vote(vote) => self.evidence.vote(now, &self.view, from, &vote),
+            Body::Vote(vote) => self.detector.on_vote(now, &self.view, from, &vote),
             Body::Released { buckets, version } => {
-                self.leader.released(now, from, &buckets, version);
+                self.leader.on_released(now, from, &buckets, version);
                 for (bucket, _) in buckets {
                     self.owner
                         .on_peer_released(bucket, version, &self.view, &mut self.out);
@@ -64,12 +66,12 @@ impl Replica {
                 bucket,
                 epoch,
                 holder,
-            } => self.leader.fenced(bucket, epoch, &holder),
-            Body::Load(loads) => self.leader.load(&loads),
+            } => self.leader.on_fenced(bucket, epoch, &holder),
+            Body::Load(loads) => self.leader.on_load(&loads),
             Body::Recall { number } => {
                 let body = Body::Remember {
                     number,
-                    highest: self.view.highest_anywhere(),
+                    highest: self.view.max_known_version(),
                     map: self.view.map.clone(),
                 };
                 self.out.send(from, body);
@@ -79,14 +81,14 @@ impl Replica {
                 highest,
                 map,
             } => {
-                let map = map.filter(|map| self.view.sound(map));
-                self.leader.remembered(Some(number), highest, map.as_ref());
+                let map = map.filter(|map| self.view.is_valid(map));
+                self.leader.on_recalled(Some(number), highest, map.as_ref());
             }
         }
     }
 
     /// Returns why a message of another replica must be ignored. `None`: it is valid.
-    fn refuses(&self, from: &Holder, message: &Message) -> Option<MessageRejection> {
+    fn rejection(&self, from: &Holder, message: &Message) -> Option<MessageRejection> {
         let me = &self.view.me;
         if message.fleet != me.fleet || from.pod == me.pod {
             return Some(MessageRejection::Fleet);
@@ -94,34 +96,36 @@ impl Replica {
         if message.protocol.abs_diff(me.protocol) > 1 {
             return Some(MessageRejection::Protocol);
         }
-        if self.view.fate(from) == Fate::Dead && !planted!(self.view.protocol, OldMessageAccepted) {
+        if self.view.liveness(from) == Liveness::Dead
+            && !planted!(self.view.protocol, OldMessageAccepted)
+        {
             return Some(MessageRejection::Incarnation);
         }
-        let known = |bucket: &Bucket| bucket.0 < me.buckets;
-        let sound = match &message.body {
+        let in_range = |bucket: &Bucket| bucket.0 < me.buckets;
+        let is_valid = match &message.body {
             Body::Hint | Body::Vote(_) | Body::Recall { .. } => true,
             Body::Released { buckets, version } => {
-                *version < MOST && buckets.iter().all(|(bucket, _)| known(bucket))
+                *version < MOST && buckets.iter().all(|(bucket, _)| in_range(bucket))
             }
-            Body::Fenced { bucket, epoch, .. } => known(bucket) && epoch.0 <= MOST,
-            Body::Load(loads) => loads.iter().all(|(bucket, _)| known(bucket)),
+            Body::Fenced { bucket, epoch, .. } => in_range(bucket) && epoch.0 <= MOST,
+            Body::Load(loads) => loads.iter().all(|(bucket, _)| in_range(bucket)),
             Body::Remember { highest, .. } => *highest <= MOST,
         };
-        (!sound || message.version > MOST).then_some(MessageRejection::Malformed)
+        (!is_valid || message.version > MOST).then_some(MessageRejection::Malformed)
     }
 
     /// Passes the measured loads of this pod's buckets (shards) to the leader, which may be this replica.
-    pub(super) fn load(&mut self, loads: Vec<(Bucket, u32)>) {
+    pub(super) fn on_load(&mut self, loads: Vec<(Bucket, u32)>) {
         if self.elector.term().is_some() {
-            self.leader.load(&loads);
-        } else if let Some(leader) = self.view.leading() {
+            self.leader.on_load(&loads);
+        } else if let Some(leader) = self.view.leader_id() {
             self.out.send(&leader.clone(), Body::Load(loads));
         }
     }
 
     /// Records, for a report to the leader, that a journal or an Ingestor's status has refused this pod's write for a
     /// bucket (shard). The replica `holder` has written there with `epoch` (the fencing token), at least this pod's.
-    pub(super) fn fenced(&mut self, bucket: Bucket, epoch: Epoch, holder: &Holder) {
+    pub(super) fn on_fenced(&mut self, bucket: Bucket, epoch: Epoch, holder: &Holder) {
         if planted!(self.view.protocol, FencedUntold) || epoch.0 > MOST {
             return;
         }

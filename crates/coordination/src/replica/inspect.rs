@@ -26,8 +26,8 @@ pub enum Progress {
 impl Replica {
     /// Returns all readable member Leases, this replica's own too, and since when each is unchanged.
     pub fn members(&self) -> impl Iterator<Item = (&MemberRecord, Moment)> {
-        let observed = self.view.roster.values();
-        observed.filter_map(|observed| Some((observed.record.as_ref()?, observed.changed)))
+        let observed = self.view.leases.values();
+        observed.filter_map(|observed| Some((observed.record.as_ref()?, observed.changed_at)))
     }
 
     /// Returns the ShardMap that this replica follows.
@@ -39,13 +39,13 @@ impl Replica {
     /// Returns the replica that the leader Lease names.
     #[must_use]
     pub fn leader(&self) -> Option<&Holder> {
-        self.view.leading()
+        self.view.leader_id()
     }
 
     /// Returns the term that is stored in the leader Lease.
     #[must_use]
     pub fn leader_term(&self) -> Option<u64> {
-        let lease = self.view.leader.as_ref()?;
+        let lease = self.view.leader_lease.as_ref()?;
         lease.record.as_ref().map(|record| record.term)
     }
 
@@ -58,7 +58,7 @@ impl Replica {
     /// Returns the buckets (shards) that this pod still holds, each with its epoch (fencing token) and the progress of
     /// the work. A stopped bucket is listed until another pod has taken it.
     pub fn work(&self) -> impl Iterator<Item = (Bucket, Epoch, Progress)> {
-        self.owner.all()
+        self.owner.buckets()
     }
 
     /// Returns whether this replica is recreating a lost ShardMap.

@@ -54,7 +54,7 @@ fn the_order_is_pinned() {
 
 #[test]
 fn the_logarithm_is_right_to_its_last_bits() {
-    let one = 1_u64 << FRACTION;
+    let one = 1_u64 << FRACTION_BITS;
     assert_eq!(negative_log2(1 << 63), one);
     assert_eq!(negative_log2(1), 64 * one);
     assert_eq!(negative_log2(0), 64 * one);
@@ -158,7 +158,7 @@ proptest! {
 
     #[test]
     fn scores_are_ordered(a in (1_u64..=1 << 38, 1_u32..), b in (1_u64..=1 << 38, 1_u32..), c in (1_u64..=1 << 38, 1_u32..)) {
-        let [a, b, c] = [a, b, c].map(|(length, weight)| Score { length, weight, u: length });
+        let [a, b, c] = [a, b, c].map(|(length, weight)| Score { neg_log: length, weight, hash: length });
         prop_assert_eq!(a.cmp(&b), b.cmp(&a).reverse());
         prop_assert!(!(a <= b && b <= c) || a <= c);
     }

@@ -118,12 +118,12 @@ pub(in super::super) fn stored(record: Record, version: &str) -> Stored {
 /// the API server since 0 s. Member Leases are at version `m0`, `m1`, …, the leader Lease is at `l`.
 pub(in super::super) fn view(pods: usize, leader: usize) -> View {
     let mut view = View::new(me(0), Timing::default(), Protocol::default());
-    view.holder = Some(holder(0));
+    view.identity = Some(holder(0));
     view.ready = true;
-    view.contact.confirmed(Moment(0), Moment(0));
+    view.contact.on_renewal(Moment(0), Moment(0));
     for n in 0..pods {
         let record = stored(Record::Member(member(n)), &format!("m{n}"));
-        view.observe(
+        view.observe_lease(
             Moment(0),
             &Object::Member(pod(n)),
             Some(&record),
@@ -131,7 +131,7 @@ pub(in super::super) fn view(pods: usize, leader: usize) -> View {
         );
     }
     let record = stored(Record::Leader(lease(leader, 1)), "l");
-    view.observe(Moment(0), &Object::Leader, Some(&record), Some(Moment(0)));
+    view.observe_lease(Moment(0), &Object::Leader, Some(&record), Some(Moment(0)));
     let record = stored(Record::Map(Arc::new(map(pods))), "v1");
     view.observe_map(Moment(0), Some(&record), Some(Moment(0)));
     view

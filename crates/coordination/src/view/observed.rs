@@ -16,15 +16,15 @@ pub(crate) struct Observed<T> {
     /// Version of the Lease. `None`: it doesn't exist.
     pub(crate) resource_version: Option<ResourceVersion>,
     pub(crate) uid: Arc<str>,
-    pub(crate) changed: Moment,
+    pub(crate) changed_at: Moment,
     /// Earlier versions of the Lease. A late watch event or answer that shows one of them is ignored.
-    past: VecDeque<ResourceVersion>,
+    old_versions: VecDeque<ResourceVersion>,
 }
 
 /// Number of earlier versions of a Lease that this replica remembers, to recognize and ignore old content when a
 /// watch lags behind. A watch hardly ever lags behind by more versions. If it does, the old content is believed
 /// until the watch shows the next change, and a write that is based on it fails.
-const REMEMBERED: usize = 8;
+const MAX_OLD_VERSIONS: usize = 8;
 
 impl<T> Observed<T> {
     /// Creates the entry for a Lease of which this replica has heard nothing yet.
@@ -33,8 +33,8 @@ impl<T> Observed<T> {
             record: None,
             resource_version: None,
             uid: Arc::from(""),
-            changed: now,
-            past: VecDeque::new(),
+            changed_at: now,
+            old_versions: VecDeque::new(),
         }
     }
 
@@ -47,31 +47,31 @@ impl<T> Observed<T> {
         &mut self,
         now: Moment,
         stored: Option<&Stored>,
-        asked: Option<Moment>,
-        read: impl FnOnce(&Record) -> Option<T>,
+        sent_at: Option<Moment>,
+        decode: impl FnOnce(&Record) -> Option<T>,
     ) -> bool {
         let version = stored.map(|stored| &stored.resource_version);
         if version == self.resource_version.as_ref() {
             return false;
         }
-        let overtaken = asked.is_none_or(|asked| asked < self.changed);
-        let former = match version {
-            Some(version) => self.past.contains(version),
-            None => asked.is_some(),
+        let may_lag = sent_at.is_none_or(|sent_at| sent_at < self.changed_at);
+        let is_old = match version {
+            Some(version) => self.old_versions.contains(version),
+            None => sent_at.is_some(),
         };
-        if overtaken && former {
+        if may_lag && is_old {
             return false;
         }
         if let Some(before) = self.resource_version.take() {
-            if self.past.len() == REMEMBERED {
-                self.past.pop_front();
+            if self.old_versions.len() == MAX_OLD_VERSIONS {
+                self.old_versions.pop_front();
             }
-            self.past.push_back(before);
+            self.old_versions.push_back(before);
         }
-        self.record = stored.and_then(|stored| read(&stored.record));
+        self.record = stored.and_then(|stored| decode(&stored.record));
         self.uid = stored.map_or_else(|| Arc::from(""), |stored| Arc::clone(&stored.uid));
         self.resource_version = version.cloned();
-        self.changed = now;
+        self.changed_at = now;
         true
     }
 }
@@ -83,7 +83,7 @@ pub(crate) enum ObjectState<T> {
     /// This replica has heard nothing of the object yet.
     Unread,
     Absent,
-    There {
+    Present {
         /// Content of the Lease or ShardMap. `None`: it can't be decoded, or has impossible values.
         record: Option<T>,
         resource_version: ResourceVersion,
@@ -94,10 +94,10 @@ pub(crate) enum ObjectState<T> {
 impl<T> ObjectState<T> {
     pub(crate) fn from_stored(
         stored: Option<&Stored>,
-        read: impl FnOnce(&Record) -> Option<T>,
+        decode: impl FnOnce(&Record) -> Option<T>,
     ) -> Self {
-        stored.map_or(Self::Absent, |stored| Self::There {
-            record: read(&stored.record),
+        stored.map_or(Self::Absent, |stored| Self::Present {
+            record: decode(&stored.record),
             resource_version: Arc::clone(&stored.resource_version),
             uid: Arc::clone(&stored.uid),
         })
@@ -143,7 +143,7 @@ mod tests {
             hear(6, "a", Some(5)),
             "what was asked for since is believed"
         );
-        assert_eq!(observed.changed, Moment(6));
+        assert_eq!(observed.changed_at, Moment(6));
         assert!(observed.observe(Moment(7), None, None, |_| None));
         assert!(!observed.observe(Moment(8), None, None, |_| None));
     }

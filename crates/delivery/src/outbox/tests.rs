@@ -5,7 +5,7 @@ use serde_json::json;
 use super::{Batching, Outbox, Rejection};
 use crate::{
     Digest, Item,
-    answer::Verdict::{self, Failed, Refused, Taken},
+    answer::Verdict::{self, Accepted, Failed, Refused},
     sample_item,
 };
 
@@ -39,7 +39,7 @@ impl Bench {
     /// Adds an Observation for each of these `resourceVersion`s, with that as its name and position.
     fn put(&mut self, versions: impl IntoIterator<Item = u32>) {
         for version in versions {
-            self.outbox.put(item(&version.to_string(), "info"));
+            self.outbox.push(item(&version.to_string(), "info"));
             self.outbox.mark_position(version);
         }
     }
@@ -59,7 +59,7 @@ impl Bench {
 
 #[test]
 fn position_follows_accepted_messages() {
-    let mut bench = Bench::new(Batching::Each(1));
+    let mut bench = Bench::new(Batching::UpTo(1));
     bench.outbox.mark_position(1);
     assert_eq!(bench.outbox.take_progress(), Some(1), "nothing waits");
     bench.put([2, 3]);
@@ -70,31 +70,31 @@ fn position_follows_accepted_messages() {
     assert!(bench.next().is_empty());
     bench.wait();
     assert_eq!(bench.next(), ["2"]);
-    bench.answer(Taken);
+    bench.answer(Accepted);
     assert_eq!(bench.outbox.take_progress(), Some(2));
     assert_eq!(bench.next(), ["3"]);
     bench.outbox.mark_position(9);
-    bench.answer(Taken);
+    bench.answer(Accepted);
     assert_eq!(bench.outbox.take_progress(), Some(9));
 }
 
 #[test]
 fn refused_observation_is_skipped() {
-    let mut bench = Bench::new(Batching::Each(1));
+    let mut bench = Bench::new(Batching::UpTo(1));
     bench.put([1]);
     bench.next();
     assert_eq!(bench.answer(Refused), None);
     bench.put([2]);
     assert_eq!(bench.outbox.take_progress(), None);
     assert_eq!(bench.next(), ["2"], "it doesn't wait");
-    let refused = bench.answer(Taken).unwrap();
-    assert_eq!((&*refused.title, &*refused.answer), ("team/1", "why"));
+    let refused = bench.answer(Accepted).unwrap();
+    assert_eq!((&*refused.observation, &*refused.answer), ("team/1", "why"));
     assert_eq!(bench.outbox.take_progress(), Some(2));
 }
 
 #[test]
 fn two_refusals_resend_both() {
-    let mut bench = Bench::new(Batching::Each(1));
+    let mut bench = Bench::new(Batching::UpTo(1));
     bench.put([1, 2]);
     for _ in 0..5 {
         assert_eq!(bench.next(), ["1"]);
@@ -106,13 +106,13 @@ fn two_refusals_resend_both() {
         bench.wait();
     }
     assert_eq!(bench.next(), ["1"]);
-    assert_eq!(bench.answer(Taken), None);
+    assert_eq!(bench.answer(Accepted), None);
     assert_eq!(bench.outbox.take_progress(), Some(1));
 }
 
 #[test]
 fn lone_refusal_is_retried_without_blocking() {
-    let mut bench = Bench::new(Batching::Each(1));
+    let mut bench = Bench::new(Batching::UpTo(1));
     bench.put([1]);
     for _ in 0..5 {
         assert_eq!(bench.next(), ["1"]);
@@ -124,31 +124,31 @@ fn lone_refusal_is_retried_without_blocking() {
 
 #[test]
 fn a_refused_batch_is_sent_one_by_one() {
-    let mut bench = Bench::new(Batching::Each(3));
+    let mut bench = Bench::new(Batching::UpTo(3));
     bench.put([1, 2, 3, 4]);
     assert_eq!(bench.next(), ["1", "2", "3"]);
     bench.answer(Refused);
-    for (name, verdict) in [("1", Taken), ("2", Refused), ("3", Taken)] {
+    for (name, verdict) in [("1", Accepted), ("2", Refused), ("3", Accepted)] {
         assert_eq!(bench.next(), [name]);
         bench.answer(verdict);
     }
     assert_eq!(bench.outbox.take_progress(), Some(3));
     bench.put([5, 6]);
     assert_eq!(bench.next(), ["4"], "the refused one is still counted");
-    bench.answer(Taken);
+    bench.answer(Accepted);
     assert_eq!(bench.next(), ["5", "6"]);
 }
 
 #[test]
 fn a_repeated_message_has_the_same_observations() {
-    let mut bench = Bench::new(Batching::Each(9));
+    let mut bench = Bench::new(Batching::UpTo(9));
     bench.put([1, 2]);
     assert_eq!(bench.next(), ["1", "2"]);
     bench.put([3]);
     bench.answer(Failed);
     bench.wait();
     assert_eq!(bench.next(), ["1", "2"]);
-    bench.answer(Taken);
+    bench.answer(Accepted);
     bench.put([4]);
     bench.wait();
     assert_eq!(bench.next(), ["3", "4"]);
@@ -156,15 +156,15 @@ fn a_repeated_message_has_the_same_observations() {
 
 #[test]
 fn a_batch_that_is_not_full_is_followed_by_a_pause() {
-    let mut bench = Bench::new(Batching::Each(2));
+    let mut bench = Bench::new(Batching::UpTo(2));
     bench.put([1]);
     assert_eq!(bench.next(), ["1"], "the first goes at once");
     bench.put([2, 3, 4]);
-    bench.answer(Taken);
+    bench.answer(Accepted);
     assert!(bench.next().is_empty());
     bench.wait();
     assert_eq!(bench.next(), ["2", "3"]);
-    bench.answer(Taken);
+    bench.answer(Accepted);
     assert_eq!(bench.next(), ["4"], "a backlog is sent without pauses");
 }
 
@@ -177,11 +177,11 @@ fn a_queue_is_full_by_its_size_in_bytes() {
     };
     let chat = Batching::Digest(Duration::ZERO);
     // A chat only counts the Observations that don't fit.
-    for (batching, count, has_room) in [(Batching::Each(100), 3, false), (chat, 9, true)] {
+    for (batching, count, has_room) in [(Batching::UpTo(100), 3, false), (chat, 9, true)] {
         let mut outbox = Outbox::<u32>::new(batching);
         for _ in 0..count {
             assert!(outbox.has_room(usize::MAX) && !outbox.has_room(outbox.bytes()));
-            outbox.put(large());
+            outbox.push(large());
         }
         assert_eq!(outbox.has_room(usize::MAX), has_room);
         let before = outbox.bytes();
@@ -199,23 +199,26 @@ fn chat_gets_one_digest() {
     bench.put([0]);
     assert_eq!(bench.next(), ["0"], "the first goes at once");
     bench.put(1..=30);
-    bench.answer(Taken);
+    bench.answer(Accepted);
     assert_eq!(bench.outbox.take_progress(), Some(0));
     assert!(bench.next().is_empty());
     assert!(bench.outbox.has_pending() && !bench.outbox.is_due(bench.now));
-    bench.outbox.put(item("worst", "critical"));
+    bench.outbox.push(item("worst", "critical"));
     bench.outbox.mark_position(31);
     bench.wait();
     assert!(bench.outbox.is_due(bench.now));
     let digest = bench.outbox.next(bench.now).unwrap();
-    assert_eq!((digest.len(), digest.others), (31, [0, 0, 0, 0, 21]));
+    assert_eq!(
+        (digest.len(), digest.omitted_counts),
+        (31, [0, 0, 0, 0, 21])
+    );
     bench.put([32]);
     bench.answer(Failed);
     bench.wait();
     let digest = bench.outbox.next(bench.now).unwrap();
     assert_eq!(digest.len(), 32, "what failed is told with what came since");
     assert_eq!(names(Some(digest))[..2], ["worst", "1"]);
-    bench.answer(Taken);
+    bench.answer(Accepted);
     assert_eq!(bench.outbox.take_progress(), Some(32));
 }
 
@@ -227,15 +230,15 @@ fn long_digest_shows_ends_last() {
         item
     };
     let mut outbox = Outbox::<u32>::new(Batching::Digest(Duration::ZERO));
-    outbox.put(alert("over", "critical", true));
-    outbox.put(alert("again", "critical", false));
+    outbox.push(alert("over", "critical", true));
+    outbox.push(alert("again", "critical", false));
     let digest = outbox.next(any_instant());
     assert_eq!(names(digest), ["over", "again"], "in their order");
     outbox.on_answer(any_instant(), Failed, "", None);
     for number in 0..10 {
-        outbox.put(alert(&number.to_string(), "high", false));
+        outbox.push(alert(&number.to_string(), "high", false));
     }
     let digest = outbox.next(any_instant() + Duration::from_secs(9)).unwrap();
-    assert_eq!(digest.others, [0, 1, 0, 0, 1]);
+    assert_eq!(digest.omitted_counts, [0, 1, 0, 0, 1]);
     assert_eq!(names(Some(digest))[..2], ["again", "0"]);
 }

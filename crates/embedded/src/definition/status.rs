@@ -26,16 +26,16 @@ pub(crate) fn write_status(definition: &mut Value, conflicting_name: Option<&str
     status.set("acceptedNames", names);
     if let Some(name) = conflicting_name {
         let message = format!("{name:?} is already in use");
-        let why = ("NameConflict", message.as_str());
-        set_condition(status, "NamesAccepted", "False", why, now);
-        let why = ("NotAccepted", "not all names are accepted");
-        set_condition(status, "Established", "False", why, now);
+        let reason_and_message = ("NameConflict", message.as_str());
+        set_condition(status, "NamesAccepted", "False", reason_and_message, now);
+        let reason_and_message = ("NotAccepted", "not all names are accepted");
+        set_condition(status, "Established", "False", reason_and_message, now);
     } else {
-        let why = ("NoConflicts", "no conflicts found");
-        set_condition(status, "NamesAccepted", "True", why, now);
+        let reason_and_message = ("NoConflicts", "no conflicts found");
+        set_condition(status, "NamesAccepted", "True", reason_and_message, now);
         let message = "the initial names have been accepted";
-        let why = ("InitialNamesAccepted", message);
-        set_condition(status, "Established", "True", why, now);
+        let reason_and_message = ("InitialNamesAccepted", message);
+        set_condition(status, "Established", "True", reason_and_message, now);
     }
 }
 

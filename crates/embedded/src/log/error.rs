@@ -52,9 +52,9 @@ pub enum Error {
 }
 
 impl Error {
-    pub(super) fn disk(attempt: &'static str, path: &Path, source: io::Error) -> Self {
+    pub(super) fn disk(operation: &'static str, path: &Path, source: io::Error) -> Self {
         Self::Disk {
-            attempt,
+            attempt: operation,
             path: path.to_owned(),
             source,
         }

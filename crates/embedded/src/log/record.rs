@@ -19,26 +19,30 @@ const MAGIC: &[u8; 16] = b"zen-fabric-api1\n";
 const MAX_RECORD: usize = 16 * 1024 * 1024;
 
 /// First bytes of a [`mark`]. The record of an object begins with its length, which is never so large.
-const MARK: [u8; 4] = [0xff; 4];
+const SYNC_MARKER_PREFIX: [u8; 4] = [0xff; 4];
 
 /// Length in bytes of a [`mark`]: [`MARK`], an offset and a checksum.
-pub(super) const MARK_LENGTH: usize = 16;
+pub(super) const SYNC_MARKER_LEN: usize = 16;
 
 /// Returns the sync marker to write before a batch of records. It records that the object log was durable up to
 /// `offset` when the batch was written.
-pub(super) fn mark(offset: u64) -> [u8; MARK_LENGTH] {
-    let mut mark = [0; MARK_LENGTH];
+pub(super) fn sync_marker(offset: u64) -> [u8; SYNC_MARKER_LEN] {
+    let mut marker = [0; SYNC_MARKER_LEN];
     let checksum = crc32c::crc32c(&offset.to_le_bytes()).to_le_bytes();
-    let bytes = MARK.into_iter().chain(offset.to_le_bytes()).chain(checksum);
-    for (slot, byte) in mark.iter_mut().zip(bytes) {
+    let bytes = SYNC_MARKER_PREFIX
+        .into_iter()
+        .chain(offset.to_le_bytes())
+        .chain(checksum);
+    for (slot, byte) in marker.iter_mut().zip(bytes) {
         *slot = byte;
     }
-    mark
+    marker
 }
 
 /// Returns whether `bytes`, which are at `offset` in the file, begin with the sync marker for that offset.
-fn is_mark(bytes: &[u8], offset: usize) -> bool {
-    bytes.starts_with(&MARK) && bytes.starts_with(&mark(u64::try_from(offset).unwrap_or(u64::MAX)))
+fn is_sync_marker(bytes: &[u8], offset: usize) -> bool {
+    bytes.starts_with(&SYNC_MARKER_PREFIX)
+        && bytes.starts_with(&sync_marker(u64::try_from(offset).unwrap_or(u64::MAX)))
 }
 
 /// Returns the first bytes of a new object log: its magic bytes and the `resourceVersion` with which it begins.
@@ -70,8 +74,8 @@ pub(super) fn encode(buffer: &mut Vec<u8>, change: &ObjectChange) {
     let payload = buffer.get(start.saturating_add(8)..).unwrap_or_default();
     let checksum = crc32c::crc32c(payload);
     let length = u32::try_from(payload.len()).unwrap_or(u32::MAX);
-    let head = [length, checksum].into_iter().flat_map(u32::to_le_bytes);
-    for (slot, byte) in buffer.iter_mut().skip(start).zip(head) {
+    let record_header = [length, checksum].into_iter().flat_map(u32::to_le_bytes);
+    for (slot, byte) in buffer.iter_mut().skip(start).zip(record_header) {
         *slot = byte;
     }
 }
@@ -88,8 +92,8 @@ pub(super) fn replay(bytes: &Bytes, path: &Path, store: &mut Store) -> Result<(u
         read_header(bytes).ok_or_else(|| Error::Foreign(path.clone()))?;
     let mut intact_len = file_len.saturating_sub(rest.len());
     loop {
-        if is_mark(&rest, intact_len) {
-            drop(rest.split_to(MARK_LENGTH));
+        if is_sync_marker(&rest, intact_len) {
+            drop(rest.split_to(SYNC_MARKER_LEN));
         } else if let Some(change) = decode(&mut rest) {
             revision = revision.max(change.revision);
             // Copy the object, because a slice would keep the whole file in memory.
@@ -103,8 +107,9 @@ pub(super) fn replay(bytes: &Bytes, path: &Path, store: &mut Store) -> Result<(u
         }
         intact_len = file_len.saturating_sub(rest.len());
     }
-    let has_mark_at = |at: usize| is_mark(bytes.get(at..).unwrap_or_default(), at);
-    if (intact_len..file_len).any(has_mark_at) {
+    let has_marker_at =
+        |offset: usize| is_sync_marker(bytes.get(offset..).unwrap_or_default(), offset);
+    if (intact_len..file_len).any(has_marker_at) {
         // A sync marker follows, so the unreadable record was once durable. This is corruption, not a torn write.
         return Err(Error::Damaged {
             path,
@@ -143,18 +148,18 @@ fn decode(rest: &mut Bytes) -> Option<ObjectChange> {
     let length = usize::try_from(length)
         .ok()
         .filter(|length| *length <= MAX_RECORD)?;
-    let mut payload = take(&mut remaining, length)?;
+    let mut payload = take_bytes(&mut remaining, length)?;
     if crc32c::crc32c(&payload) != checksum {
         return None;
     }
     let revision = payload.try_get_u64_le().ok()?;
-    let shelf = take_text(&mut payload)?;
+    let resource = take_text(&mut payload)?;
     let key = take_text(&mut payload)?;
     let has_object = payload.try_get_u8().ok()? == 1;
     *rest = remaining;
     Some(ObjectChange {
         revision,
-        shelf: shelf.into(),
+        shelf: resource.into(),
         key: key.into(),
         object: has_object.then_some(payload),
         // A change that is read from disk wakes no watches.
@@ -162,11 +167,11 @@ fn decode(rest: &mut Bytes) -> Option<ObjectChange> {
     })
 }
 
-fn take(rest: &mut Bytes, count: usize) -> Option<Bytes> {
+fn take_bytes(rest: &mut Bytes, count: usize) -> Option<Bytes> {
     (rest.len() >= count).then(|| rest.split_to(count))
 }
 
 fn take_text(rest: &mut Bytes) -> Option<String> {
     let length = usize::try_from(rest.try_get_u32_le().ok()?).ok()?;
-    String::from_utf8(take(rest, length)?.to_vec()).ok()
+    String::from_utf8(take_bytes(rest, length)?.to_vec()).ok()
 }

@@ -27,8 +27,8 @@ fn open_error(folder: &Path) -> Error {
 fn open(folder: &Path) -> (LogFile, Store) {
     let mut store = Store::new(Limits::default());
     let (opened, revision) = LogFile::open(folder, &mut store).unwrap();
-    store.opened(&at(1), revision);
-    store.prepare(&at(2));
+    store.finish_restore(&at(1), revision);
+    store.create_default_namespaces(&at(2));
     (opened, store)
 }
 
@@ -46,7 +46,10 @@ fn compaction_keeps_objects_and_shrinks() {
     }
     log.write(&written).unwrap();
     let before = log.size;
-    assert!(log.rewrite(store.revision(), &store.snapshot()).unwrap());
+    assert!(
+        log.replace_with_snapshot(store.revision(), &store.snapshot())
+            .unwrap()
+    );
     assert!(log.size < before / 4, "{} of {before}", log.size);
     log.write(&create(&mut store, "z", 1)).unwrap();
     let revision = store.revision();
@@ -85,7 +88,7 @@ fn damage_in_the_middle_costs_nothing_behind_it() {
     drop(log);
     let path = folder.path().join(FILE_NAME);
     let whole = fs::read(&path).unwrap();
-    for at in (from + MARK_LENGTH..last).step_by(7) {
+    for at in (from + SYNC_MARKER_LEN..last).step_by(7) {
         let mut bytes = whole.clone();
         bytes[at] ^= 0x10;
         fs::write(&path, &bytes).unwrap();
@@ -98,7 +101,10 @@ fn damage_in_the_middle_costs_nothing_behind_it() {
     // fault in it is damage.
     fs::write(&path, &whole).unwrap();
     let (mut log, store) = open(folder.path());
-    assert!(log.rewrite(store.revision(), &store.snapshot()).unwrap());
+    assert!(
+        log.replace_with_snapshot(store.revision(), &store.snapshot())
+            .unwrap()
+    );
     drop(log);
     let mut bytes = fs::read(&path).unwrap();
     let middle = bytes.len() / 2;

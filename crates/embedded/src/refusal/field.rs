@@ -66,7 +66,7 @@ impl FieldError {
     /// Reports a value that is not allowed: `path: Invalid value: <value>: detail`.
     #[must_use]
     pub fn invalid(path: impl Into<String>, value: &Value, detail: impl AsRef<str>) -> Self {
-        Self::invalid_shown(path, &go_value(value), detail)
+        Self::invalid_shown(path, &format_like_go(value), detail)
     }
 
     /// Reports a string that is not allowed, as [`FieldError::invalid`] does.
@@ -93,7 +93,7 @@ impl FieldError {
     #[must_use]
     pub fn not_supported(path: impl Into<String>, value: &Value, allowed: &[String]) -> Self {
         let quoted: Vec<String> = allowed.iter().map(|text| format!("{text:?}")).collect();
-        let (value, allowed) = (go_value(value), quoted.join(", "));
+        let (value, allowed) = (format_like_go(value), quoted.join(", "));
         let body = format!("Unsupported value: {value}: supported values: {allowed}");
         Self::new(path, Fault::NotSupported, body)
     }
@@ -141,7 +141,7 @@ impl FieldError {
 
 /// Formats a value as Go's field errors do with `%v` or `%q`.
 #[must_use]
-pub(crate) fn go_value(value: &Value) -> String {
+pub(crate) fn format_like_go(value: &Value) -> String {
     let quoted = |text: &str| format!("{text:?}");
     value.as_str().map_or_else(|| value.to_string(), quoted)
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
-use super::{Bounds, JsonType, ListType, Range, Schema, formats};
+use super::{Constraints, CountRange, JsonType, ListType, Schema, formats};
 use crate::{
-    refusal::{FieldError, go_value},
+    refusal::{FieldError, format_like_go},
     value::join_path,
 };
 
@@ -38,9 +38,9 @@ impl Schema {
         if !self.check_type(value, path, errors) {
             return;
         }
-        if let Some(bounds) = &self.bounds {
-            bounds.check(value, path, errors);
-            bounds.check_branches(value, path, errors);
+        if let Some(constraints) = &self.constraints {
+            constraints.check(value, path, errors);
+            constraints.check_combinators(value, path, errors);
         }
         match value {
             Value::Object(map) => self.check_object(map, old, path, errors),
@@ -57,8 +57,8 @@ impl Schema {
             | (false, None, _)
             | (false, Some(JsonType::Number), "integer") => return true,
             (true, ..) => "integer,string",
-            (false, Some(kind), _) if kind.name() == actual => return true,
-            (false, Some(kind), _) => kind.name(),
+            (false, Some(json_type), _) if json_type.name() == actual => return true,
+            (false, Some(json_type), _) => json_type.name(),
         };
         let why = format!("{path} in body must be of type {expected}: {actual:?}");
         errors.push(FieldError::type_invalid(path, actual, why));
@@ -107,7 +107,7 @@ impl Schema {
         for (index, item) in list.iter().enumerate() {
             let key = match &self.list_type {
                 ListType::Atomic => return,
-                ListType::Set => go_value(item),
+                ListType::Set => format_like_go(item),
                 ListType::Map(_) => self.list_key(item).to_string(),
             };
             if let Some(key) = seen.replace(key) {
@@ -143,7 +143,7 @@ impl Schema {
     }
 }
 
-impl Bounds {
+impl Constraints {
     /// Validates `value` against `enum`, and against the keywords for its type, such as `maxLength` or `required`.
     fn check(&self, value: &Value, path: &str, errors: &mut Vec<FieldError>) {
         if !self.enumeration.is_empty() && !self.enumeration.contains(value) {
@@ -161,12 +161,14 @@ impl Bounds {
         match value {
             Value::String(text) => self.check_text(text, value, path, errors),
             Value::Number(_) => self.check_number(value, path, errors),
-            Value::Array(list) => self.items.check(list.len(), "items", value, path, errors),
+            Value::Array(list) => self
+                .item_count
+                .check(list.len(), "items", value, path, errors),
             Value::Object(map) => {
                 for name in self.required.iter().filter(|name| !map.contains_key(*name)) {
                     errors.push(FieldError::required(join_path(path, name), ""));
                 }
-                self.properties
+                self.property_count
                     .check(map.len(), "properties", value, path, errors);
             }
             Value::Null | Value::Bool(_) => {}
@@ -235,7 +237,7 @@ impl Bounds {
     }
 
     /// Checks a value by the schemas in `anyOf`, `oneOf`, `not` and `allOf`.
-    fn check_branches(&self, value: &Value, path: &str, errors: &mut Vec<FieldError>) {
+    fn check_combinators(&self, value: &Value, path: &str, errors: &mut Vec<FieldError>) {
         let passes = |schema: &Schema| {
             let mut branch_errors = Vec::new();
             schema.check_node(value, None, path, &mut branch_errors);
@@ -265,7 +267,7 @@ impl Bounds {
     }
 }
 
-impl Range {
+impl CountRange {
     /// Checks that `value`, a list or map with `len` entries, is within the range. Messages call the entries `noun`.
     fn check(
         &self,

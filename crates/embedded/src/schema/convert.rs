@@ -4,7 +4,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use cel::{Key, Value as Cel, times};
 use serde_json::Value;
 
-use super::{Additional, JsonType, Schema};
+use super::{AdditionalProperties, JsonType, Schema};
 
 /// Words that CEL doesn't allow as identifiers.
 const RESERVED_WORDS: [&str; 21] = [
@@ -53,7 +53,7 @@ pub(super) fn to_cel_filtered(
 ) -> Cel {
     match value {
         Value::Object(map) => {
-            let is_map = !matches!(schema.additional, Additional::None);
+            let is_map = !matches!(schema.additional_properties, AdditionalProperties::None);
             let mut fields = Vec::new();
             for (name, child) in map {
                 let key = if is_map { name.clone() } else { escape(name) };
@@ -62,7 +62,7 @@ pub(super) fn to_cel_filtered(
                 }
                 // Of an object's metadata, rules see only the name.
                 let child = if is_root && !is_map && name == "metadata" {
-                    name_fields(child)
+                    metadata_to_cel(child)
                 } else {
                     child_to_cel(child, schema.field_schema(name))
                 };
@@ -75,9 +75,9 @@ pub(super) fn to_cel_filtered(
             Cel::list(list.iter().map(convert).collect())
         }
         Value::String(text) => {
-            let bounds = schema.bounds.as_deref();
-            bounds
-                .and_then(|bounds| formatted_to_cel(bounds.format.as_deref()?, text))
+            let constraints = schema.constraints.as_deref();
+            constraints
+                .and_then(|constraints| formatted_to_cel(constraints.format.as_deref()?, text))
                 .unwrap_or_else(|| untyped_to_cel(value))
         }
         Value::Number(number) if schema.json_type == Some(JsonType::Number) => {
@@ -88,7 +88,7 @@ pub(super) fn to_cel_filtered(
 }
 
 /// Converts the only fields of `metadata` that CEL rules may see: `name` and `generateName`.
-fn name_fields(metadata: &Value) -> Cel {
+fn metadata_to_cel(metadata: &Value) -> Cel {
     let names = ["name", "generateName"].into_iter();
     let fields = names.filter_map(|name| Some((name, untyped_to_cel(metadata.get(name)?))));
     Cel::record(fields.collect())

@@ -3,7 +3,8 @@
 use serde_json::Value;
 
 use super::{
-    Additional, Bounds, JsonType, Limit, ListType, MAX_DEPTH, Range, RuleKinds, Schema,
+    AdditionalProperties, Constraints, CountRange, JsonType, Limit, ListType, MAX_DEPTH, RuleKinds,
+    Schema,
     rules::{self, Rule},
 };
 use crate::{
@@ -70,16 +71,19 @@ pub(super) fn node(
             ..Schema::default()
         };
     }
-    let json_type = node_type(raw, path, position.strictness, errors);
+    let json_type = parse_type(raw, path, position.strictness, errors);
     let child_position = position.child();
     let properties = raw
         .entries("properties")
         .map(|(name, child)| {
-            let at = format!("{path}.properties[{name}]");
-            (name.clone(), node(child, &at, child_position, errors))
+            let child_path = format!("{path}.properties[{name}]");
+            (
+                name.clone(),
+                node(child, &child_path, child_position, errors),
+            )
         })
         .collect();
-    let additional = additional(raw, path, child_position, errors);
+    let additional = parse_additional(raw, path, child_position, errors);
     let items_path = format!("{path}.items");
     let items = raw.get("items").filter(|items| items.is_object());
     if json_type == Some(JsonType::Array) && items.is_none() {
@@ -91,20 +95,20 @@ pub(super) fn node(
         nullable: raw.is_true("nullable"),
         int_or_string: raw.is_true("x-kubernetes-int-or-string"),
         preserves_unknown: raw.is_true("x-kubernetes-preserve-unknown-fields"),
-        is_embedded: raw.is_true("x-kubernetes-embedded-resource"),
+        is_embedded_resource: raw.is_true("x-kubernetes-embedded-resource"),
         properties,
-        additional,
+        additional_properties: additional,
         items,
         default: raw.get("default").map(|value| Box::new(value.clone())),
-        bounds: node_bounds(raw, path, child_position, errors).map(Box::new),
-        list_type: node_list(raw, path, errors),
+        constraints: parse_constraints(raw, path, child_position, errors).map(Box::new),
+        list_type: parse_list_type(raw, path, errors),
         rules: rules::parse(raw, path, errors),
         rule_kinds: RuleKinds::None,
     };
     // Note which kinds of CEL rules this subtree has, so that validation can skip subtrees.
     let children = schema.properties.values().chain(schema.items.as_deref());
     schema.rule_kinds = children
-        .chain(schema.additional.schema())
+        .chain(schema.additional_properties.schema())
         .map(|child| child.rule_kinds)
         .chain(schema.rules.iter().map(Rule::kind))
         .max()
@@ -116,19 +120,19 @@ pub(super) fn node(
 }
 
 /// Parses `additionalProperties` of a schema's node: absent or `false`, a schema for each value, or any value.
-fn additional(
+fn parse_additional(
     raw: &Value,
     path: &str,
     child_position: NodePosition,
     errors: &mut Vec<FieldError>,
-) -> Additional {
+) -> AdditionalProperties {
     match raw.get("additionalProperties") {
-        None | Some(Value::Bool(false)) => Additional::None,
-        Some(each) if each.as_object().is_some_and(|map| !map.is_empty()) => {
+        None | Some(Value::Bool(false)) => AdditionalProperties::None,
+        Some(value_schema) if value_schema.as_object().is_some_and(|map| !map.is_empty()) => {
             let path = format!("{path}.additionalProperties");
-            Additional::Each(Box::new(node(each, &path, child_position, errors)))
+            AdditionalProperties::Each(Box::new(node(value_schema, &path, child_position, errors)))
         }
-        Some(_) => Additional::Any,
+        Some(_) => AdditionalProperties::Any,
     }
 }
 
@@ -148,7 +152,7 @@ fn check_default(schema: &Schema, path: &str, errors: &mut Vec<FieldError>) {
 }
 
 /// Reads the `type` of a schema's node; `None` if it has none, or an unknown one.
-fn node_type(
+fn parse_type(
     raw: &Value,
     path: &str,
     strictness: Strictness,
@@ -173,7 +177,7 @@ fn node_type(
 }
 
 /// Parses `x-kubernetes-list-type` of a schema's node, and the keys of a list of the type `map`.
-fn node_list(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> ListType {
+fn parse_list_type(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> ListType {
     match raw.get("x-kubernetes-list-type").and_then(Value::as_str) {
         Some("set") => ListType::Set,
         Some("map") => {
@@ -191,7 +195,7 @@ fn node_list(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> ListType 
 }
 
 /// Schema keywords that bound a value. A node with any of them gets [`Bounds`].
-const BOUND_KEYWORDS: [&str; 18] = [
+const CONSTRAINT_KEYWORDS: [&str; 18] = [
     "required",
     "enum",
     "pattern",
@@ -213,13 +217,16 @@ const BOUND_KEYWORDS: [&str; 18] = [
 ];
 
 /// Reads the keywords that bound the values of a schema's node; `None` if it has none.
-fn node_bounds(
+fn parse_constraints(
     raw: &Value,
     path: &str,
     position: NodePosition,
     errors: &mut Vec<FieldError>,
-) -> Option<Bounds> {
-    if !BOUND_KEYWORDS.iter().any(|name| raw.get(name).is_some()) {
+) -> Option<Constraints> {
+    if !CONSTRAINT_KEYWORDS
+        .iter()
+        .any(|name| raw.get(name).is_some())
+    {
         return None;
     }
     let mut branches = |name: &str| -> Vec<Schema> {
@@ -237,17 +244,17 @@ fn node_bounds(
         .get("not")
         .filter(|not| not.is_object())
         .map(|not| Box::new(node(not, &format!("{path}.not"), position.branch(), errors)));
-    Some(Bounds {
+    Some(Constraints {
         required: raw.texts("required"),
         enumeration: raw.items("enum").to_vec(),
-        pattern: pattern(raw, path, errors),
+        pattern: parse_pattern(raw, path, errors),
         format: raw.get("format").and_then(Value::as_str).map(str::to_owned),
-        minimum: limit(raw, "minimum", "exclusiveMinimum"),
-        maximum: limit(raw, "maximum", "exclusiveMaximum"),
+        minimum: parse_limit(raw, "minimum", "exclusiveMinimum"),
+        maximum: parse_limit(raw, "maximum", "exclusiveMaximum"),
         multiple_of: raw.get("multipleOf").and_then(Value::as_f64),
-        length: range(raw, "minLength", "maxLength"),
-        items: range(raw, "minItems", "maxItems"),
-        properties: range(raw, "minProperties", "maxProperties"),
+        length: parse_range(raw, "minLength", "maxLength"),
+        item_count: parse_range(raw, "minItems", "maxItems"),
+        property_count: parse_range(raw, "minProperties", "maxProperties"),
         all_of,
         any_of,
         one_of,
@@ -256,7 +263,7 @@ fn node_bounds(
 }
 
 /// Compiles the `pattern` of a schema's node, if it has one. An invalid regular expression is added to `errors`.
-fn pattern(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> Option<regex::Regex> {
+fn parse_pattern(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> Option<regex::Regex> {
     let text = raw.get("pattern")?.as_str()?;
     regex::Regex::new(text)
         .inspect_err(|error| {
@@ -268,8 +275,8 @@ fn pattern(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> Option<rege
 }
 
 /// Reads the `minimum` or `maximum` of a schema's node.
-fn limit(raw: &Value, name: &str, exclusive_keyword: &str) -> Option<Limit> {
-    let value = raw.get(name)?;
+fn parse_limit(raw: &Value, keyword: &str, exclusive_keyword: &str) -> Option<Limit> {
+    let value = raw.get(keyword)?;
     let number = value.as_f64()?;
     // Go prints a float that is a whole number without a fraction.
     let text = value
@@ -283,7 +290,7 @@ fn limit(raw: &Value, name: &str, exclusive_keyword: &str) -> Option<Limit> {
 }
 
 /// Reads a pair of keywords of a schema's node, such as `minLength` and `maxLength`.
-fn range(raw: &Value, min: &str, max: &str) -> Range {
+fn parse_range(raw: &Value, min_keyword: &str, max_keyword: &str) -> CountRange {
     let number = |name: &str| {
         let value = raw.get(name)?;
         value.as_u64().or_else(|| {
@@ -292,8 +299,8 @@ fn range(raw: &Value, min: &str, max: &str) -> Range {
             text.parse().ok()
         })
     };
-    Range {
-        min: number(min),
-        max: number(max),
+    CountRange {
+        min: number(min_keyword),
+        max: number(max_keyword),
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Additional, Schema};
+use super::{AdditionalProperties, Schema};
 use crate::value::join_path;
 
 impl Schema {
@@ -35,10 +35,12 @@ impl Schema {
         match value {
             Value::Object(map) => {
                 let is_standard_field = |name: &str| {
-                    (is_root || self.is_embedded)
+                    (is_root || self.is_embedded_resource)
                         && matches!(name, "apiVersion" | "kind" | "metadata")
                 };
-                if !self.preserves_unknown && matches!(self.additional, Additional::None) {
+                if !self.preserves_unknown
+                    && matches!(self.additional_properties, AdditionalProperties::None)
+                {
                     map.retain(|name, _| {
                         let is_known =
                             is_standard_field(name) || self.properties.contains_key(name);

@@ -11,13 +11,13 @@ use super::{
     types::{self, SchemaNode},
 };
 use crate::{
-    refusal::{Fault, FieldError, go_value},
+    refusal::{Fault, FieldError, format_like_go},
     value::{ValueExt as _, join_path},
 };
 
 #[derive(Debug)]
 pub(super) struct Rule {
-    text: String,
+    source: String,
     program: Program,
     message: Option<String>,
     message_program: Option<Program>,
@@ -27,7 +27,7 @@ pub(super) struct Rule {
     optional_old_self: bool,
     /// The fields of `self` and `oldSelf` that the rule names; `None` if it may
     /// look at any of them.
-    fields: Option<BTreeSet<Arc<str>>>,
+    fields_read: Option<BTreeSet<Arc<str>>>,
 }
 
 /// The variables of a rule, `self` and `oldSelf`.
@@ -63,16 +63,16 @@ fn parse_rule(raw: &Value, path: &str) -> Result<Rule, FieldError> {
         Some("FieldValueDuplicate") => Fault::Duplicate,
         Some(_) | None => Fault::Invalid,
     };
-    let mut fields = program.fields(VARIABLES);
+    let mut fields_read = program.fields(VARIABLES);
     if let Some(message) = &message_program {
         // Take the union of both sets. `None` means that any field may be read.
         let message_fields = message.fields(VARIABLES);
-        fields = fields.zip(message_fields).map(|(a, b)| &a | &b);
+        fields_read = fields_read.zip(message_fields).map(|(a, b)| &a | &b);
     }
     Ok(Rule {
-        fields,
+        fields_read,
         is_transition: program.uses().has(Variable::Old),
-        text: source.to_owned(),
+        source: source.to_owned(),
         program,
         message: text("message"),
         message_program,
@@ -97,18 +97,23 @@ fn compile(source: &str, path: &str) -> Result<Program, FieldError> {
 }
 
 /// Type-checks the CEL rules of a schema's node and their `messageExpression`s, and adds the errors to `errors`.
-pub(super) fn check_types(schema: &Schema, root: bool, path: &str, errors: &mut Vec<FieldError>) {
-    let node = SchemaNode { schema, root };
+pub(super) fn check_types(
+    schema: &Schema,
+    is_root: bool,
+    path: &str,
+    errors: &mut Vec<FieldError>,
+) {
+    let node = SchemaNode { schema, is_root };
     for (index, rule) in schema.rules.iter().enumerate() {
         let path = format!("{path}.x-kubernetes-validations[{index}]");
         if let Err(why) = types::check_rule(node, rule.optional_old_self, &rule.program) {
-            errors.push(compile_error(&format!("{path}.rule"), &rule.text, &why));
+            errors.push(compile_error(&format!("{path}.rule"), &rule.source, &why));
         }
         if let Some(message) = &rule.message_program
             && let Err(why) = types::check_message(node, rule.optional_old_self, message)
         {
             let path = format!("{path}.messageExpression");
-            errors.push(compile_error(&path, &rule.text, &why));
+            errors.push(compile_error(&path, &rule.source, &why));
         }
     }
 }
@@ -237,7 +242,7 @@ impl RuleChecker {
         let message = match rule.program.evaluate(inputs, &mut self.budget) {
             Ok(Cel::Bool(true)) => return,
             Ok(Cel::Bool(false)) => rule.message(inputs, &mut self.budget),
-            Ok(_) => format!("rule must evaluate to a bool: {}", rule.text),
+            Ok(_) => format!("rule must evaluate to a bool: {}", rule.source),
             Err(error) => {
                 let message = format!("{error} evaluating rule: {}", rule.static_message());
                 let type_ = schema.json_type.map_or("", JsonType::name);
@@ -250,7 +255,7 @@ impl RuleChecker {
         let value_suffix = match value {
             Value::Object(_) | Value::Array(_) => String::new(),
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
-                format!(": {}", go_value(value))
+                format!(": {}", format_like_go(value))
             }
         };
         let fault = rule.reason;
@@ -270,7 +275,7 @@ impl RuleChecker {
 
 impl Rule {
     fn reads_field(&self, field: &str) -> bool {
-        let fields = self.fields.as_ref();
+        let fields = self.fields_read.as_ref();
         fields.is_none_or(|fields| fields.contains(field))
     }
 
@@ -285,7 +290,7 @@ impl Rule {
 
     fn static_message(&self) -> String {
         self.message.as_deref().map_or_else(
-            || format!("failed rule: {}", self.text),
+            || format!("failed rule: {}", self.source),
             |text| text.trim().to_owned(),
         )
     }

@@ -4,14 +4,14 @@
 
 use cel::{Program, Type, Variable};
 
-use super::{Additional, JsonType, Schema, convert::escape};
+use super::{AdditionalProperties, JsonType, Schema, convert::escape};
 
 /// Schema of the object that a CEL rule checks, or of a part of it.
 #[derive(Clone, Copy)]
 pub(super) struct SchemaNode<'s> {
     pub(super) schema: &'s Schema,
     /// True if this is the whole object. It has metadata, although its schema doesn't declare them.
-    pub(super) root: bool,
+    pub(super) is_root: bool,
 }
 
 /// Type-checks a CEL rule against the schema `node`, and requires a boolean result. `old_is_optional` is the rule's
@@ -21,7 +21,7 @@ pub(super) fn check_rule(
     old_is_optional: bool,
     rule: &Program,
 ) -> Result<(), String> {
-    match infer(node, old_is_optional, rule)? {
+    match infer_result_type(node, old_is_optional, rule)? {
         Type::Unknown | Type::Bool => Ok(()),
         Type::Described(result)
             if matches!(result.schema.json_type, Some(JsonType::Boolean) | None) =>
@@ -40,14 +40,14 @@ pub(super) fn check_message(
     old_is_optional: bool,
     message: &Program,
 ) -> Result<(), String> {
-    match infer(node, old_is_optional, message)? {
+    match infer_result_type(node, old_is_optional, message)? {
         Type::Bool => Err("messageExpression must evaluate to a string".to_owned()),
         Type::Unknown | Type::Other | Type::Described(_) => Ok(()),
     }
 }
 
 /// Returns the type of a CEL program's result. `self` has the schema `node`, and so has `oldSelf` unless optional.
-fn infer<'s>(
+fn infer_result_type<'s>(
     node: SchemaNode<'s>,
     old_is_optional: bool,
     program: &Program,
@@ -65,15 +65,15 @@ impl cel::Schema for SchemaNode<'_> {
     /// Returns the CEL type of the field `name` of this node, or an error if the schema rules that field out.
     fn field(self, name: &str) -> Result<Type<Self>, String> {
         let schema = self.schema;
-        match &schema.additional {
-            Additional::Each(each) => return Ok(child_type(each)),
-            Additional::Any => return Ok(Type::Unknown),
-            Additional::None => {}
+        match &schema.additional_properties {
+            AdditionalProperties::Each(value_schema) => return Ok(child_type(value_schema)),
+            AdditionalProperties::Any => return Ok(Type::Unknown),
+            AdditionalProperties::None => {}
         }
         let mut properties = schema.properties.iter();
         let declared = properties.find(|(declared, _)| escape(declared) == name);
-        let is_standard_field =
-            (self.root || schema.is_embedded) && matches!(name, "apiVersion" | "kind" | "metadata");
+        let is_standard_field = (self.is_root || schema.is_embedded_resource)
+            && matches!(name, "apiVersion" | "kind" | "metadata");
         match declared {
             _ if is_standard_field => Ok(Type::Unknown),
             Some((_, field_schema)) => Ok(child_type(field_schema)),
@@ -95,6 +95,6 @@ impl cel::Schema for SchemaNode<'_> {
 const fn child_type(schema: &Schema) -> Type<SchemaNode<'_>> {
     Type::Described(SchemaNode {
         schema,
-        root: false,
+        is_root: false,
     })
 }

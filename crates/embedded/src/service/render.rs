@@ -10,41 +10,41 @@ use hyper::body::Frame;
 use jiff::{Timestamp, fmt::rfc2822::DateTimePrinter};
 use serde_json::{Value, json};
 
-use super::Content;
+use super::ResponseBody;
 use crate::{
     kind::Kind,
     meta,
     refusal::Refusal,
     store::{Answer, Body, Page},
     table,
-    view::{list_metadata, metadata_only, without_type},
+    view::{list_metadata, metadata_only, without_type_meta},
     wire::{Discovery, ResponseForm},
 };
 use base::Millis;
 
 /// Returns the value of the header `Date`, or `None` for a time beyond the year 9999.
-pub(super) fn date(now: Millis) -> Option<HeaderValue> {
+pub(super) fn date_header(now: Millis) -> Option<HeaderValue> {
     let now = Timestamp::from_millisecond(now.0).ok()?;
     let text = DateTimePrinter::new().timestamp_to_rfc9110_string(&now);
     text.ok()?.parse().ok()
 }
 
-pub(super) fn json(code: u16, body: Bytes) -> Response<Content> {
+pub(super) fn json(code: u16, body: Bytes) -> Response<ResponseBody> {
     respond(code, "application/json", body)
 }
 
 /// Responds with an `OpenAPI` document in protobuf.
-pub(super) fn open_api(document: Bytes) -> Response<Content> {
+pub(super) fn open_api(document: Bytes) -> Response<ResponseBody> {
     let media_type = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
     respond(200, media_type, document)
 }
 
-pub(super) fn text(code: u16, body: &str) -> Response<Content> {
+pub(super) fn text(code: u16, body: &str) -> Response<ResponseBody> {
     let media_type = "text/plain; charset=utf-8";
     respond(code, media_type, body.to_owned().into())
 }
 
-fn respond(code: u16, media_type: &'static str, body: Bytes) -> Response<Content> {
+fn respond(code: u16, media_type: &'static str, body: Bytes) -> Response<ResponseBody> {
     let body = Full::new(body)
         .map_err(|never: Infallible| match never {})
         .boxed_unsync();
@@ -57,9 +57,9 @@ fn respond(code: u16, media_type: &'static str, body: Bytes) -> Response<Content
     response
 }
 
-pub(crate) fn refusal(refusal: &Refusal) -> Response<Content> {
-    if let Some(page) = refusal.page() {
-        return text(404, &page);
+pub(crate) fn refusal(refusal: &Refusal) -> Response<ResponseBody> {
+    if let Some(body) = refusal.plain_text_body() {
+        return text(404, &body);
     }
     let mut response = json(refusal.code, refusal.status().to_string().into());
     if let Some(seconds) = refusal.retry_after() {
@@ -70,7 +70,7 @@ pub(crate) fn refusal(refusal: &Refusal) -> Response<Content> {
     response
 }
 
-pub(super) fn discovery(request: &Discovery, document: &Value) -> Response<Content> {
+pub(super) fn discovery(request: &Discovery, document: &Value) -> Response<ResponseBody> {
     let media_type = if let Discovery::Aggregated { .. } = request {
         "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
     } else {
@@ -79,7 +79,7 @@ pub(super) fn discovery(request: &Discovery, document: &Value) -> Response<Conte
     respond(200, media_type, document.to_string().into())
 }
 
-pub(super) fn stream(lines: impl Stream<Item = Bytes> + Send + 'static) -> Response<Content> {
+pub(super) fn stream(lines: impl Stream<Item = Bytes> + Send + 'static) -> Response<ResponseBody> {
     let frames = lines.map(|line| Ok(Frame::data(line)));
     let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
     let json = HeaderValue::from_static("application/json");
@@ -93,7 +93,7 @@ pub(super) fn answer(
     answer: &Answer,
     form: ResponseForm,
     now: Millis,
-) -> Response<Content> {
+) -> Response<ResponseBody> {
     let body = match &answer.body {
         Body::Object(object) => match form {
             ResponseForm::Object | ResponseForm::Yaml => object.clone(),
@@ -106,7 +106,7 @@ pub(super) fn answer(
         Body::Status(status) => Bytes::from(status.to_string()),
     };
     let mut response = if form == ResponseForm::Yaml {
-        respond(answer.code, "application/yaml", yaml(&body))
+        respond(answer.code, "application/yaml", json_to_yaml(&body))
     } else {
         json(answer.code, body)
     };
@@ -143,7 +143,7 @@ fn list(kind: &Kind, page: &Page, form: ResponseForm, now: Millis) -> Bytes {
             body.extend_from_slice(metadata_only(item).to_string().as_bytes());
         } else if !kind.is_custom() {
             // In lists of built-in kinds, Kubernetes omits `apiVersion` and `kind` from the items.
-            body.extend_from_slice(without_type(item).to_string().as_bytes());
+            body.extend_from_slice(without_type_meta(item).to_string().as_bytes());
         } else {
             body.extend_from_slice(item);
         }
@@ -163,7 +163,7 @@ fn single_object_page(object: &Bytes) -> Page {
     }
 }
 
-fn yaml(body: &Bytes) -> Bytes {
+fn json_to_yaml(body: &Bytes) -> Bytes {
     let value: Value = serde_json::from_slice(body).unwrap_or_default();
     // Formatting a tree of JSON values never fails.
     Bytes::from(serde_saphyr::to_string(&value).unwrap_or_default())

@@ -39,14 +39,14 @@ const BOOKMARK_EVERY: Duration = Duration::from_mins(1);
 
 /// How many seconds a watch lasts if the client doesn't say: `--min-request-timeout`
 /// of the API server.
-const DEFAULT_TIMEOUT: u64 = 1800;
+const DEFAULT_TIMEOUT_SECONDS: u64 = 1800;
 
 /// Maximum timeout of a watch that a client may ask for, in seconds: a day, so that sums of times stay in range.
-const MAX_TIMEOUT: u64 = 86_400;
+const MAX_TIMEOUT_SECONDS: u64 = 86_400;
 
 /// Time before the end of a watch at which it sends its last bookmark, from which the client's next watch can go
 /// on.
-const LAST_BOOKMARK: Duration = Duration::from_secs(2);
+const LAST_BOOKMARK_LEAD: Duration = Duration::from_secs(2);
 
 /// First thing that a watch sends to the client.
 pub(super) enum WatchStart {
@@ -150,12 +150,13 @@ enum Woken {
 impl Timers {
     /// Starts a watch's timers: its timeout, the periodic bookmark, and a last bookmark shortly before the timeout.
     fn new(timeout_seconds: Option<u64>) -> Self {
-        let seconds = timeout_seconds.unwrap_or(DEFAULT_TIMEOUT);
-        let lifetime = Duration::from_secs(seconds.clamp(1, MAX_TIMEOUT));
-        let delay = lifetime.saturating_sub(LAST_BOOKMARK);
+        let seconds = timeout_seconds.unwrap_or(DEFAULT_TIMEOUT_SECONDS);
+        let lifetime = Duration::from_secs(seconds.clamp(1, MAX_TIMEOUT_SECONDS));
+        let until_last_bookmark = lifetime.saturating_sub(LAST_BOOKMARK_LEAD);
         Self {
             end: Box::pin(sleep(lifetime)),
-            last_bookmark: (!delay.is_zero()).then(|| Box::pin(sleep(delay))),
+            last_bookmark: (!until_last_bookmark.is_zero())
+                .then(|| Box::pin(sleep(until_last_bookmark))),
             next_bookmark: Box::pin(sleep(BOOKMARK_EVERY)),
         }
     }
@@ -194,10 +195,10 @@ struct Batch {
 
 /// Reads the next batch of durable changes for a watch, after the `resourceVersion` `cursor`.
 fn next_batch(api: &Api, watch: &Watch, cursor: u64) -> Result<Batch, Refusal> {
-    let durable = api.durable_revision.load(Ordering::Acquire);
+    let durable_revision = api.durable_revision.load(Ordering::Acquire);
     let store = api.store.lock();
     let is_current = store.is_current(watch);
-    let (events, read_up_to) = store.changes(watch, cursor, durable, BATCH)?;
+    let (events, read_up_to) = store.changes(watch, cursor, durable_revision, BATCH)?;
     Ok(Batch {
         events,
         read_up_to,

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Fields, Write, strategy};
+use super::{FieldValidation, WriteOptions, strategy};
 use crate::{
     definition,
     kind::{BuiltIn, Kind},
@@ -17,26 +17,26 @@ pub(super) fn admit(
     kind: &Kind,
     object: &mut Value,
     namespace: Option<&str>,
-    write: &Write,
+    options: &WriteOptions,
     patched_json: Option<&str>,
 ) -> Result<Vec<String>, Refusal> {
-    check_type(kind, object)?;
+    check_type_meta(kind, object)?;
     let mut unknown = meta::normalize(kind, object)?;
     unknown.extend(kind.schema.prune(object));
     unknown.sort();
-    let repeated = write
+    let repeated = options
         .repeated
         .iter()
         .map(|path| format!("duplicate field {path:?}"));
     let unknown = unknown.iter().map(|path| format!("unknown field {path:?}"));
-    let faults: Vec<String> = repeated.chain(unknown).collect();
+    let problems: Vec<String> = repeated.chain(unknown).collect();
     let mut warnings: Vec<String> = kind.deprecation.clone().into_iter().collect();
-    match write.fields {
-        Fields::Strict if !faults.is_empty() => {
-            return Err(strict_refusal(kind, &faults, patched_json));
+    match options.fields {
+        FieldValidation::Strict if !problems.is_empty() => {
+            return Err(strict_refusal(kind, &problems, patched_json));
         }
-        Fields::Strict | Fields::Ignore => {}
-        Fields::Warn => warnings.extend(faults),
+        FieldValidation::Strict | FieldValidation::Ignore => {}
+        FieldValidation::Warn => warnings.extend(problems),
     }
     kind.schema.fill_defaults(object);
     if kind.is(BuiltIn::Definition) {
@@ -56,7 +56,7 @@ pub(super) fn admit(
 }
 
 /// Checks that `apiVersion` and `kind` of a request's body are those of `kind`, and fills them in.
-fn check_type(kind: &Kind, object: &mut Value) -> Result<(), Refusal> {
+fn check_type_meta(kind: &Kind, object: &mut Value) -> Result<(), Refusal> {
     // A body of a built-in kind may omit `apiVersion` and `kind`. The URL then decides.
     let fits = |actual: &str, expected: &str| {
         actual == expected || (actual.is_empty() && !kind.is_custom())
@@ -91,8 +91,8 @@ fn check_type(kind: &Kind, object: &mut Value) -> Result<(), Refusal> {
 
 /// Returns the refusal of unknown or repeated fields under `fieldValidation=Strict`. `patched_json` is the patched
 /// object if the request is a patch.
-fn strict_refusal(kind: &Kind, faults: &[String], patched_json: Option<&str>) -> Refusal {
-    let why = format!("strict decoding error: {}", faults.join(", "));
+fn strict_refusal(kind: &Kind, problems: &[String], patched_json: Option<&str>) -> Refusal {
+    let why = format!("strict decoding error: {}", problems.join(", "));
     match patched_json {
         Some(text) => {
             let error = FieldError::invalid_text("patch", text, why);
@@ -104,7 +104,7 @@ fn strict_refusal(kind: &Kind, faults: &[String], patched_json: Option<&str>) ->
 
 /// Validates an object: its metadata, its schema, the rules of its built-in kind, and the schema's CEL rules. The CEL
 /// rules are skipped after a structural error, such as a missing required field.
-pub(super) fn check(
+pub(super) fn validate(
     kind: &Kind,
     object: &Value,
     old: Option<&Value>,
@@ -117,7 +117,7 @@ pub(super) fn check(
         && let Some(error) = schema_errors.iter().find(is_type_error)
     {
         // kube-apiserver decodes built-in kinds into Go structs, so a wrong type is a decoding error (400).
-        let why = match illegal_base64(object) {
+        let why = match illegal_base64_offset(object) {
             Some(offset) if error.body.contains("must be of type byte") => {
                 format!("illegal base64 data at input byte {offset}")
             }
@@ -151,7 +151,7 @@ pub(super) fn check(
 
 /// Returns the position at which data of a Secret or a `ConfigMap` stops being base64, as Go's
 /// decoder counts it.
-fn illegal_base64(object: &Value) -> Option<usize> {
+fn illegal_base64_offset(object: &Value) -> Option<usize> {
     let is_illegal = |byte: u8| !(byte.is_ascii_alphanumeric() || b"+/=".contains(&byte));
     let mut data = object.entries("data").chain(object.entries("binaryData"));
     data.find_map(|(_, value)| {

@@ -12,7 +12,7 @@ use super::Limits;
 /// The objects of one resource by `namespace/name`, with the history of their changes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Collection {
-    objects: BTreeMap<Box<str>, Stored>,
+    objects: BTreeMap<Box<str>, StoredObject>,
     history: VecDeque<HistoryEntry>,
     /// An upper bound for the size of the `history`, in bytes. The state of an object after one change is also its
     /// state before the next; it is in memory only once, but counts twice.
@@ -25,7 +25,7 @@ pub(super) struct Collection {
 
 /// An object in the form of its storage version.
 #[derive(Clone, Debug)]
-pub(super) struct Stored {
+pub(super) struct StoredObject {
     pub(super) bytes: Bytes,
     /// The kind's [`Kind::epoch`](crate::kind::Kind::epoch) when the object was written. If it differs from the
     /// present one, the CRD has changed since.
@@ -37,8 +37,8 @@ pub(super) struct HistoryEntry {
     pub(super) revision: u64,
     pub(super) key: Box<str>,
     /// The object's new state, or the last state of a removed object.
-    pub(super) after: Stored,
-    pub(super) before: Option<Stored>,
+    pub(super) after: StoredObject,
+    pub(super) before: Option<StoredObject>,
     pub(super) is_removed: bool,
 }
 
@@ -59,7 +59,7 @@ impl Collection {
         }
     }
 
-    pub(super) fn get(&self, key: &str) -> Option<&Stored> {
+    pub(super) fn get(&self, key: &str) -> Option<&StoredObject> {
         self.objects.get(key)
     }
 
@@ -76,7 +76,7 @@ impl Collection {
         &'s self,
         prefix: &'p str,
         start: &str,
-    ) -> impl Iterator<Item = (&'s str, &'s Stored)> + use<'s, 'p> {
+    ) -> impl Iterator<Item = (&'s str, &'s StoredObject)> + use<'s, 'p> {
         self.objects
             .range::<str, _>((Bound::Included(start.max(prefix)), Bound::Unbounded))
             .take_while(move |(key, _)| key.starts_with(prefix))
@@ -90,7 +90,7 @@ impl Collection {
         &mut self,
         revision: u64,
         key: Box<str>,
-        after: Stored,
+        after: StoredObject,
         is_removed: bool,
         limits: Limits,
     ) -> bool {
@@ -129,7 +129,7 @@ impl Collection {
     }
 
     /// Writes or removes an object that was read from disk, without adding the change to the history for watches.
-    pub(super) fn restore(&mut self, key: Box<str>, stored: Option<Stored>) {
+    pub(super) fn restore(&mut self, key: Box<str>, stored: Option<StoredObject>) {
         match stored {
             Some(stored) => self.objects.insert(key, stored),
             None => self.objects.remove(&key),
@@ -145,15 +145,15 @@ impl Collection {
 
     /// Returns the changes in the history after the `resourceVersion` `revision`.
     pub(super) fn changes_after(&self, revision: u64) -> impl Iterator<Item = &HistoryEntry> {
-        let from = self
+        let first_index = self
             .history
             .partition_point(|entry| entry.revision <= revision);
-        self.history.range(from..)
+        self.history.range(first_index..)
     }
 
     /// Returns what each object was like at the `resourceVersion` `revision`, if it has changed since; `None`: the
     /// object didn't exist then. `revision` must not be older than `history_start`.
-    pub(super) fn states_at(&self, revision: u64) -> BTreeMap<&str, Option<&Stored>> {
+    pub(super) fn states_at(&self, revision: u64) -> BTreeMap<&str, Option<&StoredObject>> {
         let mut states = BTreeMap::new();
         for entry in self.changes_after(revision) {
             states.entry(&*entry.key).or_insert(entry.before.as_ref());

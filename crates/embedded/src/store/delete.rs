@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{
-    Answer, At, Body, DEFINITIONS, Delete, List, NAMESPACES, Store, Stored, Target, decode,
-    decode_stored, encode_for_client, strategy,
+    Answer, Body, CRD_RESOURCE, DeleteOptions, ListOptions, NAMESPACES, RequestContext, Store,
+    StoredObject, Target, decode, decode_stored, encode_for_client, strategy,
 };
 use crate::{
     definition,
@@ -21,10 +21,10 @@ impl Store {
     /// Deletes one object. Answers with the object if it still waits for finalizers, and else with a `Status`.
     pub(super) fn delete(
         &mut self,
-        at: &At,
+        context: &RequestContext,
         kind: &Kind,
         target: &Target,
-        delete: &Delete,
+        options: &DeleteOptions,
     ) -> Result<Answer, Refusal> {
         let (name, key) = (target.name(), target.key());
         if kind.is(BuiltIn::Namespace) && PERMANENT_NAMESPACES.contains(&name) {
@@ -32,10 +32,10 @@ impl Store {
             return Err(Refusal::forbidden(kind, name, why, &Value::Null));
         }
         let object = decode_stored(kind, self.existing(kind, target)?);
-        check_preconditions(kind, name, &object, delete)?;
+        check_preconditions(kind, name, &object, options)?;
         let uid = meta::text(&object, "uid").to_owned();
-        if !delete.dry_run {
-            self.remove_or_terminate(at, kind, &key, object);
+        if !options.dry_run {
+            self.remove_or_terminate(context, kind, &key, object);
             if let Some(terminating) = self.stored(kind, &key) {
                 let body = Body::Object(encode_for_client(kind, terminating));
                 return Ok(Answer::new(200, body));
@@ -55,21 +55,21 @@ impl Store {
     /// Deletes the objects that `list_options` selects, and answers with them.
     pub(super) fn delete_collection(
         &mut self,
-        at: &At,
+        context: &RequestContext,
         kind: &Kind,
         target: &Target,
-        list: &List,
-        delete: &Delete,
+        list_options: &ListOptions,
+        options: &DeleteOptions,
     ) -> Result<Answer, Refusal> {
         if kind.is(BuiltIn::Namespace) {
             return Err(Refusal::method_not_allowed());
         }
-        let selected = self.page(kind, target, list)?;
+        let selected = self.list_page(kind, target, list_options)?;
         let objects = decode_all(kind, selected.items.iter().copied());
         let mut page = selected.encode(kind);
-        if !delete.dry_run {
+        if !options.dry_run {
             for (key, object) in objects {
-                self.remove_or_terminate(at, kind, &key, object);
+                self.remove_or_terminate(context, kind, &key, object);
             }
         }
         (page.version, page.remaining) = (self.revision, None);
@@ -77,27 +77,39 @@ impl Store {
     }
 
     /// Removes an object or, if it has finalizers, marks it as terminating.
-    fn remove_or_terminate(&mut self, at: &At, kind: &Kind, key: &str, object: Value) {
+    fn remove_or_terminate(
+        &mut self,
+        context: &RequestContext,
+        kind: &Kind,
+        key: &str,
+        object: Value,
+    ) {
         if kind.is(BuiltIn::Namespace) {
-            self.mark_terminating(at, kind, key, object);
+            self.mark_terminating(context, kind, key, object);
             self.terminating.insert(key.into());
-            self.finalize_terminating(at);
+            self.finalize_terminating(context);
         } else if kind.is(BuiltIn::Definition) {
-            self.terminate_definition(at, kind, key, object);
+            self.delete_crd(context, kind, key, object);
         } else if meta::finalizers(&object).is_empty() {
             self.remove(kind, key, object);
-            self.finalize_terminating(at);
+            self.finalize_terminating(context);
         } else {
-            self.mark_terminating(at, kind, key, object);
+            self.mark_terminating(context, kind, key, object);
         }
     }
 
     /// Marks an object as terminating, unless it is marked already.
-    fn mark_terminating(&mut self, at: &At, kind: &Kind, key: &str, mut object: Value) {
+    fn mark_terminating(
+        &mut self,
+        context: &RequestContext,
+        kind: &Kind,
+        key: &str,
+        mut object: Value,
+    ) {
         if meta::is_terminating(&object) {
             return;
         }
-        let now = strategy::timestamp(at.now);
+        let now = strategy::timestamp(context.now);
         meta::set(&mut object, "deletionTimestamp", now);
         if !kind.is(BuiltIn::Namespace) {
             meta::set(&mut object, "deletionGracePeriodSeconds", 0);
@@ -112,27 +124,27 @@ impl Store {
 
     /// Deletes a CRD. It is removed at once if it has neither custom objects nor finalizers. Otherwise it is marked as
     /// terminating, and its custom objects are deleted.
-    fn terminate_definition(&mut self, at: &At, kind: &Kind, key: &str, mut object: Value) {
+    fn delete_crd(&mut self, context: &RequestContext, kind: &Kind, key: &str, mut object: Value) {
         // A CRD's key, `plural.group`, is also the name under which its custom objects are stored.
-        let is_empty = self.objects(key, "").next().is_none();
-        if is_empty && meta::finalizers(&object).is_empty() {
+        let has_no_objects = self.objects(key, "").next().is_none();
+        if has_no_objects && meta::finalizers(&object).is_empty() {
             self.remove(kind, key, object);
             return;
         }
-        if !meta::is_terminating(&object) && !is_empty {
+        if !meta::is_terminating(&object) && !has_no_objects {
             let mut finalizers = meta::finalizers(&object);
             finalizers.push(definition::CLEANUP_FINALIZER.to_owned());
             meta::set(&mut object, "finalizers", finalizers);
-            definition::set_terminating(&mut object, &strategy::timestamp(at.now));
+            definition::set_terminating(&mut object, &strategy::timestamp(context.now));
         }
-        self.mark_terminating(at, kind, key, object);
+        self.mark_terminating(context, kind, key, object);
         self.terminating.insert(key.into());
-        self.finalize_terminating(at);
+        self.finalize_terminating(context);
     }
 
     /// Continues to delete namespaces and CRDs whose deletion began before a restart.
-    pub(super) fn resume_deletions(&mut self, at: &At) {
-        for resource in [NAMESPACES, DEFINITIONS] {
+    pub(super) fn resume_deletions(&mut self, context: &RequestContext) {
+        for resource in [NAMESPACES, CRD_RESOURCE] {
             let terminating: Vec<Box<str>> = self
                 .objects(resource, "")
                 .filter(|(_, stored)| meta::is_terminating(&decode(&stored.bytes)))
@@ -140,24 +152,24 @@ impl Store {
                 .collect();
             self.terminating.extend(terminating);
         }
-        self.finalize_terminating(at);
+        self.finalize_terminating(context);
     }
 
     /// Does what the controllers of a real cluster do for terminating namespaces and CRDs: deletes their objects,
     /// and then removes them.
-    pub(super) fn finalize_terminating(&mut self, at: &At) {
+    pub(super) fn finalize_terminating(&mut self, context: &RequestContext) {
         for name in self.terminating.clone() {
             if !self.terminating.remove(&name) {
                 // The name has left the set since the loop began.
                 continue;
             }
             // A CRD is named `plural.group`, while a namespace has no dot in its name.
-            let still_waits = if name.contains('.') {
-                self.finalize_definition(at, &name)
+            let remains = if name.contains('.') {
+                self.finalize_crd(context, &name)
             } else {
-                self.finalize_namespace(at, &name)
+                self.finalize_namespace(context, &name)
             };
-            if still_waits {
+            if remains {
                 self.terminating.insert(name);
             }
         }
@@ -165,26 +177,26 @@ impl Store {
 
     /// Deletes the objects in a terminating namespace, and then the namespace. Returns true if the namespace remains,
     /// because it or one of its objects has finalizers.
-    fn finalize_namespace(&mut self, at: &At, name: &str) -> bool {
-        let Some(kind) = self.registry.get("", "v1", NAMESPACES).cloned() else {
+    fn finalize_namespace(&mut self, context: &RequestContext, name: &str) -> bool {
+        let Some(namespace_kind) = self.registry.get("", "v1", NAMESPACES).cloned() else {
             return false;
         };
         let prefix = format!("{name}/");
         for kind in self.registry.resources() {
             if kind.namespaced {
-                self.delete_all(at, &kind, &prefix);
+                self.delete_all(context, &kind, &prefix);
             }
         }
         let is_empty = self
             .collections
             .values()
             .all(|objects| objects.range(&prefix, "").next().is_none());
-        let Some(stored) = self.stored(&kind, name) else {
+        let Some(stored) = self.stored(&namespace_kind, name) else {
             return false;
         };
         let object = decode(&stored.bytes);
         if is_empty && meta::finalizers(&object).is_empty() {
-            self.remove(&kind, name, object);
+            self.remove(&namespace_kind, name, object);
             return false;
         }
         true
@@ -192,14 +204,14 @@ impl Store {
 
     /// Deletes the custom objects of a terminating CRD, and then the CRD. Returns true if the CRD remains, because it
     /// or one of its objects has finalizers.
-    fn finalize_definition(&mut self, at: &At, name: &str) -> bool {
+    fn finalize_crd(&mut self, context: &RequestContext, name: &str) -> bool {
         if let Some(kind) = self.registry.by_resource(name).cloned() {
-            self.delete_all(at, &kind, "");
+            self.delete_all(context, &kind, "");
         }
-        let Some(definitions) = self.registry.by_resource(DEFINITIONS).cloned() else {
+        let Some(crd_kind) = self.registry.by_resource(CRD_RESOURCE).cloned() else {
             return false;
         };
-        let Some(stored) = self.stored(&definitions, name).cloned() else {
+        let Some(stored) = self.stored(&crd_kind, name).cloned() else {
             return false;
         };
         if self.objects(name, "").next().is_some() {
@@ -210,25 +222,25 @@ impl Store {
         finalizers.retain(|finalizer| finalizer != definition::CLEANUP_FINALIZER);
         if finalizers.is_empty() {
             meta::clear(&mut object, "finalizers");
-            self.remove(&definitions, name, object);
+            self.remove(&crd_kind, name, object);
             return false;
         }
         meta::set(&mut object, "finalizers", finalizers);
         if object != decode(&stored.bytes) {
-            self.put(&definitions, name, object);
+            self.put(&crd_kind, name, object);
         }
         true
     }
 
     /// Deletes the objects of a kind whose key begins with `prefix`. Those with finalizers are only marked as
     /// terminating.
-    fn delete_all(&mut self, at: &At, kind: &Kind, prefix: &str) {
+    fn delete_all(&mut self, context: &RequestContext, kind: &Kind, prefix: &str) {
         let resource = &kind.shelf;
         for (key, object) in decode_all(kind, self.objects(resource, prefix)) {
             if meta::finalizers(&object).is_empty() {
                 self.remove(kind, &key, object);
             } else {
-                self.mark_terminating(at, kind, &key, object);
+                self.mark_terminating(context, kind, &key, object);
             }
         }
     }
@@ -237,7 +249,7 @@ impl Store {
 /// Decodes stored objects into owned copies with their keys, so that the caller can change the store meanwhile.
 fn decode_all<'s>(
     kind: &Kind,
-    objects: impl Iterator<Item = (&'s str, &'s Stored)>,
+    objects: impl Iterator<Item = (&'s str, &'s StoredObject)>,
 ) -> Vec<(Box<str>, Value)> {
     objects
         .map(|(key, stored)| (key.into(), decode_stored(kind, stored)))
@@ -249,19 +261,19 @@ fn check_preconditions(
     kind: &Kind,
     name: &str,
     object: &Value,
-    delete: &Delete,
+    options: &DeleteOptions,
 ) -> Result<(), Refusal> {
-    let check = |field: &str, label: &str, expected: Option<&str>, change: &str| {
+    let check = |field: &str, label: &str, expected: Option<&str>, likely_cause: &str| {
         let actual = meta::text(object, field);
         let Some(expected) = expected.filter(|expected| *expected != actual) else {
             return Ok(());
         };
         let why = format!(
-            "the {label} in the precondition ({expected}) does not match the {label} in record ({actual}). The object might have been {change}"
+            "the {label} in the precondition ({expected}) does not match the {label} in record ({actual}). The object might have been {likely_cause}"
         );
         Err(Refusal::precondition(kind, name, &why))
     };
-    let (uid, version) = (delete.uid.as_deref(), delete.version.as_deref());
+    let (uid, version) = (options.uid.as_deref(), options.version.as_deref());
     check("uid", "UID", uid, "deleted and then recreated")?;
     check("resourceVersion", "ResourceVersion", version, "modified")
 }

@@ -7,7 +7,8 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AsOf, List, Page, Store, Target, collection::Stored, decode_stored, encode_for_client,
+    AsOf, ListOptions, Page, Store, Target, collection::StoredObject, decode_stored,
+    encode_for_client,
 };
 use crate::{kind::Kind, refusal::Refusal, selector::Selector};
 
@@ -40,15 +41,20 @@ impl ContinueToken {
 impl Store {
     /// Returns one page of the objects that a list request selects. Each object has its key in the store, which is
     /// `namespace/name`, or `name` for cluster-wide kinds.
-    pub(super) fn page(
+    pub(super) fn list_page(
         &self,
         kind: &Kind,
         target: &Target,
-        list: &List,
+        options: &ListOptions,
     ) -> Result<StoredPage<'_>, Refusal> {
-        let selector = Selector::parse(kind, target.name.as_deref(), &list.labels, &list.fields)?;
-        let from = self.page_start(list)?;
-        let version = from.rv;
+        let selector = Selector::parse(
+            kind,
+            target.name.as_deref(),
+            &options.labels,
+            &options.fields,
+        )?;
+        let cursor = self.page_start(options)?;
+        let version = cursor.rv;
         let prefix = target.key_prefix();
         let resource = &kind.shelf;
         let Some(objects) = self.collections.get(resource) else {
@@ -58,7 +64,7 @@ impl Store {
             });
         };
         if version < self.revision && version < objects.history_start() {
-            return Err(if list.token.is_some() {
+            return Err(if options.token.is_some() {
                 Refusal::continue_expired()
             } else {
                 Refusal::too_old(version, objects.history_start())
@@ -72,29 +78,35 @@ impl Store {
             && is_name_unique
         {
             let key = format!("{prefix}{name}");
-            let first = objects.range(&key, &from.start).take(1);
+            let first = objects.range(&key, &cursor.start).take(1);
             let named = first.filter(|(first_key, _)| *first_key == key);
-            return Ok(take_page(kind, &selector, list.limit, from, named));
+            return Ok(take_page(kind, &selector, options.limit, cursor, named));
         }
-        let current = objects.range(&prefix, &from.start);
+        let current = objects.range(&prefix, &cursor.start);
         if version >= self.revision {
-            return Ok(take_page(kind, &selector, list.limit, from, current));
+            return Ok(take_page(kind, &selector, options.limit, cursor, current));
         }
         let mut earlier = objects.states_at(version);
-        earlier.retain(|key, _| key.starts_with(&prefix) && *key >= &*from.start);
-        let objects_then = objects_at(current, earlier);
-        Ok(take_page(kind, &selector, list.limit, from, objects_then))
+        earlier.retain(|key, _| key.starts_with(&prefix) && *key >= &*cursor.start);
+        let objects_at_version = objects_at(current, earlier);
+        Ok(take_page(
+            kind,
+            &selector,
+            options.limit,
+            cursor,
+            objects_at_version,
+        ))
     }
 
     /// Returns where a page begins: the list's continue token, or the start of the list at the requested version.
-    fn page_start(&self, list: &List) -> Result<ContinueToken, Refusal> {
-        let first = |rv| ContinueToken {
+    fn page_start(&self, options: &ListOptions) -> Result<ContinueToken, Refusal> {
+        let first_page = |rv| ContinueToken {
             rv,
             start: String::new(),
             left: None,
         };
-        if let Some(token) = list.token.as_deref().filter(|token| !token.is_empty()) {
-            if list.as_of != AsOf::Newest && list.as_of != AsOf::NotOlderThan(0) {
+        if let Some(token) = options.token.as_deref().filter(|token| !token.is_empty()) {
+            if options.as_of != AsOf::Newest && options.as_of != AsOf::NotOlderThan(0) {
                 return Err(Refusal::bad_request(
                     "specifying resource version is not allowed when using continue",
                 ));
@@ -105,12 +117,12 @@ impl Store {
                 ..token
             });
         }
-        match list.as_of {
+        match options.as_of {
             AsOf::NotOlderThan(version) | AsOf::Exactly(version) if version > self.revision => {
-                Err(Refusal::too_large(version, self.revision))
+                Err(Refusal::version_too_large(version, self.revision))
             }
-            AsOf::Newest | AsOf::NotOlderThan(_) => Ok(first(self.revision)),
-            AsOf::Exactly(version) => Ok(first(version)),
+            AsOf::Newest | AsOf::NotOlderThan(_) => Ok(first_page(self.revision)),
+            AsOf::Exactly(version) => Ok(first_page(version)),
         }
     }
 }
@@ -118,7 +130,7 @@ impl Store {
 /// A page of a list whose objects are not yet encoded for the client.
 #[derive(Debug, Default)]
 pub(super) struct StoredPage<'s> {
-    pub(super) items: Vec<(&'s str, &'s Stored)>,
+    pub(super) items: Vec<(&'s str, &'s StoredObject)>,
     pub(super) version: u64,
     pub(super) next: Option<String>,
     pub(super) remaining: Option<usize>,
@@ -143,9 +155,9 @@ impl StoredPage<'_> {
 /// Rebuilds a list as it was at an earlier `resourceVersion`, by merging two sequences that are sorted by key.
 /// `earlier` has the old state of each object that has changed since, or `None` if the object didn't exist yet.
 fn objects_at<'s>(
-    current: impl Iterator<Item = (&'s str, &'s Stored)>,
-    earlier: BTreeMap<&'s str, Option<&'s Stored>>,
-) -> impl Iterator<Item = (&'s str, &'s Stored)> {
+    current: impl Iterator<Item = (&'s str, &'s StoredObject)>,
+    earlier: BTreeMap<&'s str, Option<&'s StoredObject>>,
+) -> impl Iterator<Item = (&'s str, &'s StoredObject)> {
     let (mut current, mut earlier) = (current.peekable(), earlier.into_iter().peekable());
     std::iter::from_fn(move || {
         loop {
@@ -173,11 +185,11 @@ fn take_page<'s>(
     kind: &Kind,
     selector: &Selector,
     limit: usize,
-    from: ContinueToken,
-    mut objects: impl Iterator<Item = (&'s str, &'s Stored)>,
+    cursor: ContinueToken,
+    mut objects: impl Iterator<Item = (&'s str, &'s StoredObject)>,
 ) -> StoredPage<'s> {
     let mut page = StoredPage {
-        version: from.rv,
+        version: cursor.rv,
         ..StoredPage::default()
     };
     while let Some((key, stored)) = objects.next() {
@@ -185,11 +197,11 @@ fn take_page<'s>(
             // Count the remaining objects only without a selector. Later pages take the count from their token.
             page.remaining = selector.is_empty().then(|| {
                 let on_page = page.items.len();
-                let left = from.left.map(|left| left.saturating_sub(on_page));
+                let left = cursor.left.map(|left| left.saturating_sub(on_page));
                 left.unwrap_or_else(|| objects.count().saturating_add(1))
             });
             let next = ContinueToken {
-                rv: from.rv,
+                rv: cursor.rv,
                 start: key.to_owned(),
                 left: page.remaining,
             };

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::{
-    At, DEFINITIONS, ObjectChange, Store,
-    collection::{Collection, Stored},
+    CRD_RESOURCE, ObjectChange, RequestContext, Store,
+    collection::{Collection, StoredObject},
     decode_stored, encode,
 };
 
@@ -15,7 +15,7 @@ impl Store {
     /// client sees them.
     #[must_use]
     pub fn take_changes(&mut self) -> Vec<ObjectChange> {
-        std::mem::take(&mut self.changes)
+        std::mem::take(&mut self.pending_changes)
     }
 
     /// Returns all objects as changes, CRDs first, from which [`Store::restore`] can rebuild the store. An object that
@@ -23,12 +23,12 @@ impl Store {
     #[must_use]
     pub fn snapshot(&self) -> Vec<ObjectChange> {
         let mut changes = Vec::with_capacity(self.count());
-        let definitions: Arc<str> = DEFINITIONS.into();
+        let crd_resource: Arc<str> = CRD_RESOURCE.into();
         let others = self
             .collections
             .keys()
-            .filter(|resource| **resource != definitions);
-        for resource in std::iter::once(&definitions).chain(others) {
+            .filter(|resource| **resource != crd_resource);
+        for resource in std::iter::once(&crd_resource).chain(others) {
             let kind = self
                 .registry
                 .iter()
@@ -57,13 +57,13 @@ impl Store {
     pub fn restore(&mut self, change: ObjectChange) {
         self.revision = self.revision.max(change.revision);
         self.opened_revision = self.revision;
-        if &*change.shelf == DEFINITIONS {
+        if &*change.shelf == CRD_RESOURCE {
             match change
                 .object
                 .as_deref()
                 .map(serde_json::from_slice::<Value>)
             {
-                Some(Ok(definition)) => self.define(&definition),
+                Some(Ok(definition)) => self.register_crd(&definition),
                 Some(Err(_)) | None => self.registry.replace(&change.key, Vec::new()),
             }
         }
@@ -73,19 +73,27 @@ impl Store {
             .collections
             .entry(change.shelf)
             .or_insert_with(|| Collection::new(self.opened_revision));
-        let stored = change.object.map(|bytes| Stored { bytes, epoch });
+        let stored = change.object.map(|bytes| StoredObject { bytes, epoch });
         objects.restore(change.key, stored);
     }
 
     /// Ends the rebuilding of the store from disk. From now on the store remembers the latest changes for watches,
     /// and deletions that were under way continue. `revision` is the last `resourceVersion` that was on disk.
-    pub fn opened(&mut self, at: &At, revision: u64) {
+    pub fn finish_restore(&mut self, context: &RequestContext, revision: u64) {
         self.revision = self.revision.max(revision);
         self.opened_revision = self.revision;
-        for shelf in self.collections.values_mut() {
-            shelf.clear_history(self.opened_revision);
+        for collection in self.collections.values_mut() {
+            collection.clear_history(self.opened_revision);
         }
-        self.restore_events(at);
-        self.resume_deletions(at);
+        self.restart_event_ttls(context);
+        self.resume_deletions(context);
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Store {
+    pub fn opened(&mut self, context: &RequestContext, revision: u64) {
+        self.finish_restore(context, revision);
     }
 }

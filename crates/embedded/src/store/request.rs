@@ -8,7 +8,7 @@ use base::Millis;
 
 /// Time and randomness for one request. The store gets nothing else from the outside world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct At {
+pub struct RequestContext {
     /// The time of the wall clock.
     pub now: Millis,
     /// Random bits, new for each request. UIDs and generated names are made from them.
@@ -76,33 +76,33 @@ pub enum Action {
     /// Reads one object. If a `resourceVersion` is given, the store must have reached it.
     Get(Option<u64>),
     /// Reads the objects that the selectors match.
-    List(List),
+    List(ListOptions),
     /// Creates an object.
-    Create(Value, Write),
+    Create(Value, WriteOptions),
     /// Replaces an object.
-    Update(Value, Write),
+    Update(Value, WriteOptions),
     /// Changes parts of an object.
-    Patch(Patch, Write),
+    Patch(Patch, WriteOptions),
     /// Deletes one object.
-    Delete(Delete),
+    Delete(DeleteOptions),
     /// Deletes the objects that the selectors match.
-    DeleteCollection(List, Delete),
+    DeleteCollection(ListOptions, DeleteOptions),
 }
 
 /// The options of a request that writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Write {
+pub struct WriteOptions {
     /// If true, check the request and answer it without changing anything.
     pub dry_run: bool,
     /// Treatment of unknown and repeated fields.
-    pub fields: Fields,
+    pub fields: FieldValidation,
     /// Paths of the fields that the request's JSON has more than once. For other formats it is empty.
     pub repeated: Vec<String>,
 }
 
 /// Treatment of unknown and repeated fields, as `fieldValidation` says.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Fields {
+pub enum FieldValidation {
     /// Drop unknown and repeated fields silently.
     Ignore,
     /// Drop unknown and repeated fields, and name them in a warning to the client.
@@ -114,7 +114,7 @@ pub enum Fields {
 
 /// The options of a request that deletes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Delete {
+pub struct DeleteOptions {
     /// If true, check the request and answer it without changing anything.
     pub dry_run: bool,
     /// The UID that the object must have; `None` accepts any.
@@ -125,7 +125,7 @@ pub struct Delete {
 
 /// Options of a request for several objects: selectors, paging and version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct List {
+pub struct ListOptions {
     /// A label selector; empty selects everything.
     pub labels: String,
     /// A field selector; empty selects everything.

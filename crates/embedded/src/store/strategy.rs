@@ -48,7 +48,7 @@ pub(super) fn creates_on_update(kind: &Kind) -> bool {
 }
 
 /// Returns whether a PUT must name the `resourceVersion` that it replaces.
-pub(super) fn needs_version(kind: &Kind) -> bool {
+pub(super) fn requires_resource_version(kind: &Kind) -> bool {
     matches!(
         kind.traits,
         Traits::Custom | Traits::BuiltIn(BuiltIn::Lease | BuiltIn::Definition)
@@ -116,13 +116,13 @@ fn prepare_secret(object: &mut Value) {
 
 /// Undoes changes in parts of `object` that a request for `subresource` must not change, such as the spec
 /// in a request for the status. `old` is the object before the request.
-pub(super) fn restore_other_subresources(
+pub(super) fn revert_protected_fields(
     kind: &Kind,
-    part: Subresource,
+    subresource: Subresource,
     object: &mut Value,
     old: &Value,
 ) {
-    match part {
+    match subresource {
         Subresource::Whole => {
             if kind.status {
                 copy_field(old, object, "status");
@@ -161,7 +161,7 @@ fn copy_field(from: &Value, to: &mut Value, field: &str) {
 /// Raises `metadata.generation` if anything but metadata has changed. The status counts only if the kind has no status
 /// subresource.
 pub(super) fn bump_generation(kind: &Kind, object: &mut Value, old: &Value) {
-    let counts = |name: &str| match name {
+    let affects_generation = |name: &str| match name {
         "metadata" | "apiVersion" => false,
         "status" => !kind.status,
         _ => true,
@@ -169,7 +169,7 @@ pub(super) fn bump_generation(kind: &Kind, object: &mut Value, old: &Value) {
     // Returns whether `other` has all fields of `part` with the same values.
     let is_subset = |part: &Value, other: &Value| {
         let mut fields = part.as_object().into_iter().flatten();
-        fields.all(|(name, value)| !counts(name) || other.get(name) == Some(value))
+        fields.all(|(name, value)| !affects_generation(name) || other.get(name) == Some(value))
     };
     let generation = old.pointer("/metadata/generation").and_then(Value::as_i64);
     if let Some(generation) = generation
@@ -180,7 +180,7 @@ pub(super) fn bump_generation(kind: &Kind, object: &mut Value, old: &Value) {
 }
 
 /// Returns whether a terminating object can be removed now.
-pub(super) fn is_finished(kind: &Kind, object: &Value) -> bool {
+pub(super) fn is_removable(kind: &Kind, object: &Value) -> bool {
     if !meta::is_terminating(object) || !meta::finalizers(object).is_empty() {
         return false;
     }
@@ -191,7 +191,10 @@ pub(super) fn is_finished(kind: &Kind, object: &Value) -> bool {
 /// Converts an object to its storage version. An Event of `events.k8s.io` gets the field names of the core group.
 pub(super) fn to_storage(kind: &Kind, object: &mut Value) {
     if kind.is(BuiltIn::Event) {
-        rename_fields(object, EVENT_FIELDS.map(|(core, new)| (new, core)));
+        rename_fields(
+            object,
+            EVENT_FIELDS.map(|(core_name, events_name)| (events_name, core_name)),
+        );
         object.set("apiVersion", "v1");
     } else if kind.version != kind.storage_version {
         object.set("apiVersion", kind.api_version_of(&kind.storage_version));

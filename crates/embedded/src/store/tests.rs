@@ -5,8 +5,8 @@ use super::*;
 use crate::Patch;
 use base::Millis;
 
-pub(crate) fn at(entropy: u128) -> At {
-    At {
+pub(crate) fn at(entropy: u128) -> RequestContext {
+    RequestContext {
         now: Millis(1_700_000_000_000),
         entropy,
     }
@@ -24,7 +24,7 @@ pub(crate) fn maps(name: Option<&str>) -> Target {
 
 pub(crate) fn store(limits: Limits) -> Store {
     let mut store = Store::new(limits);
-    store.prepare(&at(1));
+    store.create_default_namespaces(&at(1));
     store
 }
 
@@ -33,12 +33,12 @@ pub(crate) fn create_at(
     target: Target,
     object: Value,
 ) -> Result<Answer, Refusal> {
-    let action = Action::Create(object, Write::default());
+    let action = Action::Create(object, WriteOptions::default());
     store.apply(&at(2), Request { target, action })
 }
 
 pub(crate) fn delete_at(store: &mut Store, target: Target) -> Result<Answer, Refusal> {
-    let action = Action::Delete(Delete::default());
+    let action = Action::Delete(DeleteOptions::default());
     store.apply(&at(4), Request { target, action })
 }
 
@@ -49,13 +49,13 @@ fn create(store: &mut Store, name: &str) -> Result<Answer, Refusal> {
 
 fn patch(store: &mut Store, name: &str, change: Value) -> Result<Answer, Refusal> {
     let target = maps(Some(name));
-    let action = Action::Patch(Patch::Merge(change), Write::default());
+    let action = Action::Patch(Patch::Merge(change), WriteOptions::default());
     store.apply(&at(3), Request { target, action })
 }
 
-fn page(store: &Store, list: &List) -> Result<Page, Refusal> {
+fn page(store: &Store, list: &ListOptions) -> Result<Page, Refusal> {
     let kind = store.kind(&maps(None))?;
-    Ok(store.page(&kind, &maps(None), list)?.encode(&kind))
+    Ok(store.list_page(&kind, &maps(None), list)?.encode(&kind))
 }
 
 fn name(object: &Bytes) -> String {
@@ -94,9 +94,9 @@ fn expired_history_gives_410() {
     let (events, read_up_to) = store.changes(&watch, start + 2, u64::MAX, 10).unwrap();
     assert_eq!((events.len(), read_up_to), (4, store.revision()));
 
-    let mut list = List {
+    let mut list = ListOptions {
         limit: 2,
-        ..List::default()
+        ..ListOptions::default()
     };
     list.token = page(&store, &list).unwrap().next;
     for number in 6..12 {
@@ -156,9 +156,12 @@ fn events_expire_after_an_hour() {
             ..maps(Some(name))
         };
         let event = json!({"metadata": {"name": name}, "involvedObject": {"namespace": "default"}, "count": minute});
-        let action = Action::Update(event, Write::default());
+        let action = Action::Update(event, WriteOptions::default());
         store
-            .apply(&At { now, entropy: 1 }, Request { target, action })
+            .apply(
+                &RequestContext { now, entropy: 1 },
+                Request { target, action },
+            )
             .unwrap();
         let events = store.objects("events", "");
         events
@@ -203,9 +206,9 @@ fn act(store: &mut Store, step: &Step) {
 
 /// Returns the ConfigMaps by name.
 pub(crate) fn objects(store: &Store, as_of: AsOf) -> BTreeMap<String, Bytes> {
-    let list = List {
+    let list = ListOptions {
         as_of,
-        ..List::default()
+        ..ListOptions::default()
     };
     let items = page(store, &list).unwrap().items.into_iter();
     items.map(|item| (name(&item), item)).collect()
@@ -275,7 +278,7 @@ proptest! {
             whole.restore(change);
         }
         for copy in [&mut again, &mut whole] {
-            copy.opened(&at(9), store.revision());
+            copy.finish_restore(&at(9), store.revision());
             prop_assert_eq!(objects(copy, AsOf::Newest), objects(&store, AsOf::Newest));
             prop_assert_eq!(copy.revision(), store.revision());
         }

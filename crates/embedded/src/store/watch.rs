@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{
-    EventType, List, Store, Subresource, Target, WatchEvent,
-    collection::{HistoryEntry, Stored},
+    EventType, ListOptions, Store, Subresource, Target, WatchEvent,
+    collection::{HistoryEntry, StoredObject},
     decode, decode_for_client, encode, encode_for_client,
 };
 use crate::{kind::Kind, meta, refusal::Refusal, selector::Selector};
@@ -16,7 +16,7 @@ use crate::{kind::Kind, meta, refusal::Refusal, selector::Selector};
 pub struct Watch {
     kind: Arc<Kind>,
     target: Target,
-    prefix: String,
+    key_prefix: String,
     selector: Selector,
     /// The only object name that the selector can match; `None` if it doesn't select by name.
     name: Option<String>,
@@ -34,23 +34,27 @@ impl Watch {
     #[must_use]
     pub(crate) fn scope(&self) -> String {
         // A name identifies one object if the kind is cluster-wide, or if the watch is for one namespace.
-        let is_name_unique = self.kind.namespaced != self.prefix.is_empty();
+        let is_name_unique = self.kind.namespaced != self.key_prefix.is_empty();
         let name = self.name.as_deref().filter(|_| is_name_unique);
-        format!("{}{}", self.prefix, name.unwrap_or_default())
+        format!("{}{}", self.key_prefix, name.unwrap_or_default())
     }
 
     /// Returns the watch event for a change of an object, or `None` if the watch doesn't select the object.
     fn event_for(&self, entry: &HistoryEntry) -> Option<WatchEvent> {
-        let name = entry.key.strip_prefix(&*self.prefix)?.rsplit('/').next();
+        let name = entry
+            .key
+            .strip_prefix(&*self.key_prefix)?
+            .rsplit('/')
+            .next();
         if self.name.is_some() && self.name.as_deref() != name {
             // Compare the name first, so that a watch of one object decodes no others.
             return None;
         }
-        let matches = |stored: &&Stored| {
+        let matches = |stored: &&StoredObject| {
             self.selector.is_empty() || self.selector.matches(&decode(&stored.bytes))
         };
         let matches_now = !entry.is_removed && matches(&&entry.after);
-        let what = match (entry.before.as_ref().filter(matches), matches_now) {
+        let event_type = match (entry.before.as_ref().filter(matches), matches_now) {
             (None, false) => return None,
             (None, true) => EventType::Added,
             (Some(_), true) => EventType::Modified,
@@ -59,12 +63,18 @@ impl Watch {
             (Some(before), false) => {
                 let mut object = decode_for_client(&self.kind, before);
                 meta::set(&mut object, "resourceVersion", entry.revision.to_string());
-                let (what, object) = (EventType::Deleted, encode(&object));
-                return Some(WatchEvent { what, object });
+                let (event_type, object) = (EventType::Deleted, encode(&object));
+                return Some(WatchEvent {
+                    what: event_type,
+                    object,
+                });
             }
         };
         let object = encode_for_client(&self.kind, &entry.after);
-        Some(WatchEvent { what, object })
+        Some(WatchEvent {
+            what: event_type,
+            object,
+        })
     }
 }
 
@@ -83,7 +93,7 @@ impl Store {
         Ok(Watch {
             kind,
             target: target.clone(),
-            prefix: target.key_prefix(),
+            key_prefix: target.key_prefix(),
             name: selector.required_name().map(str::to_owned),
             selector,
         })
@@ -103,8 +113,12 @@ impl Store {
     /// # Errors
     /// The objects can't be listed, for example because the history doesn't reach back to the `resourceVersion`
     /// that the client asks for (410).
-    pub fn present(&self, watch: &Watch, list: &List) -> Result<(Vec<Bytes>, u64), Refusal> {
-        let page = self.page(&watch.kind, &watch.target, list)?;
+    pub fn initial_objects(
+        &self,
+        watch: &Watch,
+        options: &ListOptions,
+    ) -> Result<(Vec<Bytes>, u64), Refusal> {
+        let page = self.list_page(&watch.kind, &watch.target, options)?;
         let page = page.encode(&watch.kind);
         Ok((page.items, page.version))
     }
@@ -144,5 +158,17 @@ impl Store {
             events.extend(watch.event_for(entry));
         }
         Ok((events, until.max(after)))
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Store {
+    pub fn present(
+        &self,
+        watch: &Watch,
+        options: &ListOptions,
+    ) -> Result<(Vec<Bytes>, u64), Refusal> {
+        self.initial_objects(watch, options)
     }
 }

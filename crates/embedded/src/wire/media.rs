@@ -60,7 +60,7 @@ pub(super) fn accepted_types(headers: &HeaderMap) -> impl Iterator<Item = &str> 
 /// YAML, a table, or only the objects' metadata.
 pub(super) fn response_form(
     headers: &HeaderMap,
-    rows: RowContent,
+    row_content: RowContent,
 ) -> Result<ResponseForm, Refusal> {
     if accepted_types(headers).all(str::is_empty) {
         return Ok(ResponseForm::Object);
@@ -78,7 +78,7 @@ pub(super) fn response_form(
         };
         match (param("as"), param("v")) {
             (None, _) => return Ok(ResponseForm::Object),
-            (Some("Table"), Some("v1")) => return Ok(ResponseForm::Table(rows)),
+            (Some("Table"), Some("v1")) => return Ok(ResponseForm::Table(row_content)),
             (Some("PartialObjectMetadata" | "PartialObjectMetadataList"), Some("v1")) => {
                 return Ok(ResponseForm::Metadata);
             }

@@ -74,7 +74,7 @@ impl Endpoint {
             parsed.map_err(|error| invalid_field("allowedCIDRs", &format!("{text:?}: {error}")))
         });
         let methods: Vec<_> = webhook.methods.iter().copied().map(http_method).collect();
-        let names: Vec<_> = methods.iter().map(Method::as_str).collect();
+        let method_names: Vec<_> = methods.iter().map(Method::as_str).collect();
         let hidden = hidden_headers(&webhook.auth);
         let provider = webhook.handshake.map(handshake::provider_habits);
         let provider = provider.unwrap_or_default();
@@ -86,7 +86,7 @@ impl Endpoint {
             namespace,
             name: name.to_owned(),
             placement: ingestor.spec.placement.clone(),
-            allow: HeaderValue::from_str(&names.join(", "))
+            allow: HeaderValue::from_str(&method_names.join(", "))
                 .map_err(|error| invalid_field("methods", &error))?,
             methods,
             content_types: content_types
@@ -218,10 +218,10 @@ fn hidden_headers(auth: &[Auth]) -> Vec<HeaderName> {
     let scheme_headers = of_all_schemes.cloned().chain(configured);
     let credentials = scheme_headers.filter(|header| !header.stored);
     let providers = SCHEMES.iter().filter_map(|scheme| scheme.about.provider);
-    let signature_copies = providers.flat_map(|provider| provider.copies);
+    let signature_aliases = providers.flat_map(|provider| provider.copies);
     let mut names = vec![header::COOKIE, header::PROXY_AUTHORIZATION];
     names.extend(credentials.filter_map(|header| header.to_name()));
-    names.extend(signature_copies.map(|name| HeaderName::from_static(name)));
+    names.extend(signature_aliases.map(|name| HeaderName::from_static(name)));
     names
 }
 

@@ -16,21 +16,21 @@ const REPORT_EVERY: Duration = Duration::from_secs(30);
 /// Load of each bucket: its events a second, smoothed; never below the number of the bucket's Ingestors, so
 /// that idle ones are spread as well.
 #[derive(Debug, Default)]
-pub(super) struct Load {
+pub(super) struct BucketLoads {
     rates: BTreeMap<Bucket, f64>,
     reported: BTreeMap<Bucket, u32>,
     measured_at: Option<Instant>,
     reported_at: Option<Instant>,
 }
 
-impl Load {
+impl BucketLoads {
     /// Updates each owned bucket's load; `finished` has the number of its events finished since the last call. Returns
     /// all loads if they must be reported: one has changed by more than a tenth, or `REPORT_EVERY` has passed.
     pub(super) fn measure(
         &mut self,
         now: Instant,
         finished: &BTreeMap<Bucket, u64>,
-        ingestors: &BTreeMap<Bucket, u32>,
+        ingestor_counts: &BTreeMap<Bucket, u32>,
     ) -> Option<Vec<(Bucket, u32)>> {
         let previous_at = self.measured_at.replace(now);
         self.rates.retain(|bucket, _| finished.contains_key(bucket));
@@ -44,18 +44,18 @@ impl Load {
             }
         }
         let load = |(bucket, rate): (&Bucket, &f64)| {
-            let minimum = ingestors.get(bucket).copied().unwrap_or(0);
+            let minimum = ingestor_counts.get(bucket).copied().unwrap_or(0);
             (*bucket, round_to_u32(*rate).max(minimum))
         };
         let loads: BTreeMap<Bucket, u32> = self.rates.iter().map(load).collect();
-        let is_due = self
+        let is_report_due = self
             .reported_at
             .is_none_or(|at| now.saturating_duration_since(at) >= REPORT_EVERY);
         let has_changed = loads.len() != self.reported.len()
             || loads.iter().any(|(bucket, load)| {
                 differs_by_a_tenth(self.reported.get(bucket).copied(), *load)
             });
-        if loads.is_empty() || !(is_due || has_changed) {
+        if loads.is_empty() || !(is_report_due || has_changed) {
             return None;
         }
         self.reported_at = Some(now);
@@ -88,7 +88,7 @@ mod tests {
     const BUCKET: Bucket = Bucket(7);
 
     struct Bench {
-        load: Load,
+        load: BucketLoads,
         now: Instant,
         ingestors: BTreeMap<Bucket, u32>,
     }
@@ -97,7 +97,7 @@ mod tests {
         #[expect(clippy::disallowed_methods, reason = "any moment will do as the first")]
         fn new(ingestors: u32) -> Self {
             Self {
-                load: Load::default(),
+                load: BucketLoads::default(),
                 now: Instant::now(),
                 ingestors: BTreeMap::from([(BUCKET, ingestors)]),
             }

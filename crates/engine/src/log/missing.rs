@@ -128,13 +128,13 @@ impl Logs {
     }
 
     /// Returns whether no gateway has been reachable for at least [`UNSERVED`], so that senders get no answer either.
-    pub(crate) fn is_unserved(&self, now: Instant) -> bool {
+    pub(crate) fn are_all_unreachable(&self, now: Instant) -> bool {
         let mut outages = self.outages(now).into_iter();
         self.uptime(now) >= UNSERVED && outages.all(|(_, lost_for)| lost_for >= UNSERVED)
     }
 
     /// Returns whether a gateway became unreachable less than [`MISSING`] ago. It may have events unknown to this core.
-    pub(crate) fn is_any_lost(&self, now: Instant) -> bool {
+    pub(crate) fn has_recent_outage(&self, now: Instant) -> bool {
         let mut outages = self.outages(now).into_iter();
         outages.any(|(_, lost_for)| !lost_for.is_zero() && lost_for < MISSING)
     }

@@ -38,26 +38,26 @@ fn fenced_notice(epoch: u64, by: &str) -> Notice {
     }
 }
 
-fn notices(owned: &mut Owned) -> Vec<Notice> {
+fn notices(owned: &mut OwnedBuckets) -> Vec<Notice> {
     std::iter::from_fn(|| owned.pop_notice()).collect()
 }
 
 /// Claims the core's buckets in a journal, which agrees to all claims. Returns the steps that the core then takes.
-fn grant_claims(owned: &mut Owned, log: LogId, session: u64) -> Vec<Action> {
+fn grant_claims(owned: &mut OwnedBuckets, log: LogId, session: u64) -> Vec<Action> {
     let claims = owned.take_pending_claims(log, session);
     owned.on_claims_answered(log, session, &claims, Some(&[]))
 }
 
 /// Returns the state of a core that owns nothing, and the number of its subscription to one journal.
-fn subscribed() -> (Owned, u64) {
-    let mut owned = Owned::default();
+fn subscribed() -> (OwnedBuckets, u64) {
+    let mut owned = OwnedBuckets::default();
     owned.set_holder(Some(holder("me#1")));
     let a = owned.open_session(A);
     (owned, a)
 }
 
 /// Returns the state of a core that owns the bucket at epoch 5 and processes its events from two journals.
-fn active_in_two_logs() -> (Owned, u64, u64) {
+fn active_in_two_logs() -> (OwnedBuckets, u64, u64) {
     let (mut owned, a) = subscribed();
     let b = owned.open_session(B);
     assert_eq!(owned.own(BUCKET, Epoch(5)), []);
@@ -97,7 +97,7 @@ fn tenures_stay_the_same_map_until_a_bucket_changes() {
 
 #[test]
 fn owning_needs_a_holder() {
-    let mut owned = Owned::default();
+    let mut owned = OwnedBuckets::default();
     let a = owned.open_session(A);
     owned.own(BUCKET, Epoch(5));
     assert_eq!(owned.take_pending_claims(A, a), []);
@@ -276,14 +276,14 @@ fn unexplained_refusal_is_reclaimed() {
 fn newer_status_owner_is_reported_once() {
     let (mut owned, ..) = active_in_two_logs();
     let other = holder("other#1");
-    assert!(!owned.note_stored_owner(BUCKET, Epoch(5), &holder("me#1")));
-    assert!(!owned.note_stored_owner(BUCKET, Epoch(4), &other));
-    assert!(owned.note_stored_owner(BUCKET, Epoch(5), &other));
-    assert!(owned.note_stored_owner(BUCKET, Epoch(5), &other));
+    assert!(!owned.report_if_superseded(BUCKET, Epoch(5), &holder("me#1")));
+    assert!(!owned.report_if_superseded(BUCKET, Epoch(4), &other));
+    assert!(owned.report_if_superseded(BUCKET, Epoch(5), &other));
+    assert!(owned.report_if_superseded(BUCKET, Epoch(5), &other));
     assert_eq!(notices(&mut owned), [fenced_notice(5, "other#1")]);
     assert_eq!(owned.epoch(BUCKET), Some(Epoch(5)), "only one status");
     for epoch in 100..200 {
-        owned.note_stored_owner(BUCKET, Epoch(epoch), &other);
+        owned.report_if_superseded(BUCKET, Epoch(epoch), &other);
     }
     assert!(notices(&mut owned).len() < MAX_RIVALS_REPORTED);
 }
@@ -352,7 +352,7 @@ fn step() -> impl Strategy<Value = Step> {
 /// Carries out the steps that [`Owned`] returns, and fails if one can't be right, as to begin the same work twice.
 #[derive(Default)]
 struct Executor {
-    owned: Owned,
+    owned: OwnedBuckets,
     incarnations: u64,
     sessions: BTreeMap<LogId, u64>,
     pending_claims: BTreeMap<LogId, Vec<Claim>>,

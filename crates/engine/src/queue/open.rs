@@ -19,8 +19,8 @@ pub(super) struct OpenRecord {
     pub(super) writes: usize,
     pub(super) unfinished_writes: usize,
     pub(super) bytes: usize,
-    pub(super) items: Items,
-    pub(super) letters: Vec<Letter>,
+    pub(super) item_counts: Items,
+    pub(super) dead_letters: Vec<Letter>,
     pub(super) observation_name: Option<Arc<str>>,
 }
 
@@ -33,21 +33,21 @@ impl OpenRecord {
             writes: 0,
             unfinished_writes: 0,
             bytes,
-            items: Items::default(),
-            letters: Vec::new(),
+            item_counts: Items::default(),
+            dead_letters: Vec::new(),
             observation_name: None,
         }
     }
 
     pub(super) fn add_dead_letter(&mut self, letter: Letter) {
-        self.items.dead_lettered += 1;
-        self.letters.push(letter);
+        self.item_counts.dead_lettered += 1;
+        self.dead_letters.push(letter);
     }
 
     /// Returns the outcome of the event. If it was split and its parts have different outcomes, the first of these
     /// applies: dead-lettered, observed, deduplicated, filtered. An event without parts counts as filtered.
     pub(super) fn take_outcome(&mut self, position: Position) -> Ended {
-        let items = self.items;
+        let items = self.item_counts;
         let end = if items.dead_lettered > 0 {
             End::DeadLettered
         } else if items.observed > 0 {
@@ -57,13 +57,13 @@ impl OpenRecord {
         } else {
             End::Filtered
         };
-        let is_single = end == End::Observed && items.observed == 1;
-        let observed = self.observation_name.take().filter(|_| is_single);
+        let has_one_observation = end == End::Observed && items.observed == 1;
+        let observed = self.observation_name.take().filter(|_| has_one_observation);
         Ended {
             position,
             end,
             items,
-            letters: mem::take(&mut self.letters),
+            letters: mem::take(&mut self.dead_letters),
             observation: observed.map(|name| Box::from(&*name)),
         }
     }

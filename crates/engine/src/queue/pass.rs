@@ -28,11 +28,11 @@ pub(super) struct Skipped {
 impl Skipped {
     /// Skips an event if it writes to an Observation that has skipped events already, and returns whether it did. The
     /// event's other Observations are then skipped too, so that each keeps its order.
-    pub(super) fn skips(&mut self, position: Position, items: &[Verdict]) -> bool {
+    pub(super) fn skip_if_overtaking(&mut self, position: Position, verdicts: &[Verdict]) -> bool {
         if self.first_position.is_none() {
             return false;
         }
-        let names = items.iter().filter_map(|verdict| match verdict {
+        let names = verdicts.iter().filter_map(|verdict| match verdict {
             Verdict::Write(item) => Some(item.name.as_str()),
             Verdict::Filtered { .. } | Verdict::Dead(_) => None,
         });
@@ -62,7 +62,7 @@ impl Skipped {
 impl Window {
     /// Frees memory by dropping the later events of Observations whose writes are held after failures; the journal
     /// keeps them. Each keeps its oldest event, and all up to its last split event. Returns whether any was dropped.
-    pub fn pass_over(&mut self, is_held: impl Fn(&str) -> bool) -> bool {
+    pub fn skip_held_events(&mut self, is_held: impl Fn(&str) -> bool) -> bool {
         let before = self.skipped.count;
         let lanes = self.lanes.iter();
         let held_lanes = lanes.filter(|(name, lane)| lane.waiting.len() > 1 && is_held(name));
@@ -91,7 +91,7 @@ impl Window {
 
     /// Records that the Observation `name` was written. If later events for it were skipped after failed writes,
     /// returns the position of the first skipped event, from which the journal is to be read again.
-    pub fn let_in(&mut self, name: &str) -> Option<Position> {
+    pub fn resume_skipped(&mut self, name: &str) -> Option<Position> {
         if !self.skipped.held_names.contains(name) {
             return None;
         }
@@ -100,7 +100,7 @@ impl Window {
 
     /// Returns how many events the queue has skipped because writes of the same Observations have failed.
     #[must_use]
-    pub const fn passed_over(&self) -> usize {
+    pub const fn skipped_count(&self) -> usize {
         self.skipped.count
     }
 

@@ -65,8 +65,8 @@ fn letter(index: u32) -> Letter {
     }
 }
 
-fn home(uid: &str) -> Arc<Home> {
-    Arc::new(Home {
+fn home(uid: &str) -> Arc<TargetNamespace> {
+    Arc::new(TargetNamespace {
         namespace: "team".into(),
         uid: uid.into(),
     })
@@ -75,7 +75,7 @@ fn home(uid: &str) -> Arc<Home> {
 struct Bench {
     window: Window,
     now: Instant,
-    home: Arc<Home>,
+    home: Arc<TargetNamespace>,
 }
 
 impl Bench {
@@ -93,12 +93,12 @@ impl Bench {
     }
 
     fn take(&mut self) -> Option<Batch> {
-        self.window.take(self.now, 100, |_| 0)
+        self.window.take_batch(self.now, 100, |_| 0)
     }
 
     fn finish(&mut self, batch: Batch, end: &ItemEnd) {
         let ends = vec![end.clone(); batch.items.len()];
-        self.window.finished(batch, ends, None);
+        self.window.finish_batch(batch, ends, None);
     }
 
     /// Takes the next batch, and returns the positions of its events.
@@ -108,7 +108,7 @@ impl Bench {
     }
 
     fn commit(&mut self) -> Vec<Ended> {
-        let ends = self.window.ended();
+        let ends = self.window.take_outcomes();
         self.window.committed(&ends);
         ends
     }
@@ -179,7 +179,7 @@ fn record_takes_strongest_item_outcome() {
     };
     assert_eq!(ends[3].items, items);
     assert_eq!(ends[3].letters, [letter(0)]);
-    assert!(bench.window.ended().is_empty(), "handed out once");
+    assert!(bench.window.take_outcomes().is_empty(), "handed out once");
     assert!(bench.window.is_empty());
     assert_eq!(bench.window.bytes(), 0);
 }
@@ -193,7 +193,7 @@ fn failed_batch_is_requeued_in_front() {
     bench.admit(3, vec![event(0, "a")]);
     let until = bench.now + Duration::from_secs(1);
     let ends = vec![ItemEnd::Observed];
-    bench.window.finished(batch, ends, Some(until));
+    bench.window.finish_batch(batch, ends, Some(until));
     assert!(bench.take().is_none());
     assert_eq!(bench.window.next_wake(), Some(until));
     bench.now = until;
@@ -205,7 +205,7 @@ fn aggregate_waits_for_dead_letter_commit() {
     let mut bench = Bench::new();
     bench.admit(1, vec![counting(0, "a"), counting(1, "a"), event(2, "b")]);
     bench.admit(2, vec![counting(0, "a")]);
-    bench.window.singly("a");
+    bench.window.write_one_by_one("a");
     let refused = bench.take().unwrap();
     bench.finish(refused, &ItemEnd::Dead(letter(0)));
     let same_record = bench.take().unwrap();
@@ -226,7 +226,7 @@ fn the_rank_goes_before_age() {
     bench.admit(1, vec![event(0, "poison")]);
     bench.admit(2, vec![event(0, "good")]);
     let rank = |name: &str| u32::from(name == "poison");
-    let batch = bench.window.take(bench.now, 1, rank).unwrap();
+    let batch = bench.window.take_batch(bench.now, 1, rank).unwrap();
     assert_eq!(&*batch.name, "good");
 }
 
@@ -251,7 +251,7 @@ proptest! {
                     }).collect();
                     bench.admit(u64::try_from(position).unwrap(), verdicts);
                 },
-                1 => under_way.extend(bench.window.take(bench.now, 1 + usize::from(how), |_| 0)),
+                1 => under_way.extend(bench.window.take_batch(bench.now, 1 + usize::from(how), |_| 0)),
                 2 => if !under_way.is_empty() {
                     let batch = under_way.swap_remove(usize::from(how) % under_way.len());
                     let ok = (usize::from(how) * 7) % (batch.items.len() + 1);
@@ -260,7 +260,7 @@ proptest! {
                     }
                     let end = if how == 3 { ItemEnd::Dead(letter(0)) } else { ItemEnd::Observed };
                     let until = (how == 1).then(|| bench.now + Duration::from_secs(1));
-                    bench.window.finished(batch, vec![end; ok], until);
+                    bench.window.finish_batch(batch, vec![end; ok], until);
                 },
                 3 => bench.now += Duration::from_millis(400),
                 _ => for end in bench.commit() {
@@ -306,18 +306,18 @@ fn held_name_is_skipped_without_reordering() {
         bench.admit(position, vec![event(0, "held")]);
     }
     bench.admit(6, vec![event(0, "free")]);
-    assert!(bench.window.pass_over(held));
-    assert!(!bench.window.pass_over(held), "once");
+    assert!(bench.window.skip_held_events(held));
+    assert!(!bench.window.skip_held_events(held), "once");
     assert_eq!((bench.window.len(), bench.window.bytes()), (2, 20));
     bench.admit(7, vec![event(0, "held"), event(1, "along")]);
     bench.admit(8, vec![event(0, "along")]);
     bench.admit(9, vec![Verdict::Filtered { filter: "f".into() }]);
     bench.admit(10, vec![event(0, "free")]);
-    assert_eq!((bench.window.len(), bench.window.passed_over()), (4, 6));
+    assert_eq!((bench.window.len(), bench.window.skipped_count()), (4, 6));
     // A name that is not held lets no record in again.
-    assert_eq!(bench.window.let_in("along"), None);
-    assert_eq!(bench.window.let_in("held"), Some(Position(2)));
-    assert_eq!(bench.window.passed_over(), 0);
+    assert_eq!(bench.window.resume_skipped("along"), None);
+    assert_eq!(bench.window.resume_skipped("held"), Some(Position(2)));
+    assert_eq!(bench.window.skipped_count(), 0);
     for position in 2..=5 {
         bench.admit(position, vec![event(0, "held")]);
     }
@@ -337,7 +337,7 @@ fn split_record_is_not_skipped() {
     bench.admit(1, vec![event(0, "held")]);
     bench.admit(2, vec![event(0, "held"), event(1, "other")]);
     bench.admit(3, vec![event(0, "held")]);
-    assert!(bench.window.pass_over(|name| name == "held"));
+    assert!(bench.window.skip_held_events(|name| name == "held"));
     assert_eq!(bench.window.len(), 2);
-    assert_eq!(bench.window.let_in("held"), Some(Position(3)));
+    assert_eq!(bench.window.resume_skipped("held"), Some(Position(3)));
 }

@@ -7,7 +7,7 @@ use std::{
 
 use tracing::warn;
 
-use super::Reporter;
+use super::StatusReporter;
 use crate::status::waiting::{WRITTEN, waiting};
 use api::{Ingestor, IngestorStatus, ingestor::Waiting};
 use base::{IngestorUid, Millis};
@@ -16,36 +16,36 @@ use journal::{Tally, totals};
 /// How often to update the metric of gateways that can't be reached. Each update looks at every Ingestor.
 const GAUGE_EVERY: Duration = Duration::from_secs(10);
 
-impl Reporter {
+impl StatusReporter {
     /// Returns the counts of an Ingestor's events, and the gateways in which its unfinished ones wait.
     pub(super) fn count_events(
         &self,
         uid: &IngestorUid,
         ingestor: &Ingestor,
         now: Instant,
-        wall: Millis,
+        wall_time: Millis,
     ) -> (Tally, Vec<Waiting>) {
         let mut tally = Tally::default();
         for log in self.view.logs() {
-            let mut of_log = log.states.tally(uid);
+            let mut log_tally = log.states.tally(uid);
             if !log.queues.is_local() {
                 // Gateways' backlogs are added below, from `waiting`, which also covers gateways that are gone.
-                of_log.backlog = 0;
+                log_tally.backlog = 0;
             }
-            totals::add(&mut tally, &of_log);
+            totals::add(&mut tally, &log_tally);
         }
         let logs = &self.shared.logs;
         let mut backlogs = logs.gateway_backlogs(uid, now);
         // If this core couldn't write lately, the stored backlogs may be stale, so its own numbers count.
-        let is_lately = |at| now.saturating_duration_since(at) < WRITTEN;
-        if self.gate_shut_at.is_some_and(is_lately) {
+        let is_recent = |at| now.saturating_duration_since(at) < WRITTEN;
+        if self.writes_blocked_at.is_some_and(is_recent) {
             for backlog in &mut backlogs {
                 backlog.written = false;
             }
         }
         let stored = ingestor.status.as_ref().map(|status| &status.waiting);
         let stored = stored.map_or(&[][..], Vec::as_slice);
-        let waiting = waiting(&backlogs, stored, logs.uptime(now), wall);
+        let waiting = waiting(&backlogs, stored, logs.uptime(now), wall_time);
         let events = waiting.iter().flat_map(|entry| u64::try_from(entry.events));
         tally.backlog = events.fold(tally.backlog, u64::saturating_add);
         (tally, waiting)
@@ -81,9 +81,9 @@ impl Reporter {
             series.set(missing.events);
             names.insert(missing.gateway);
         }
-        for returned in self.missing_gateways.difference(&names) {
+        for recovered in self.missing_gateways.difference(&names) {
             // The removal fails only if the series doesn't exist.
-            gauge.remove_label_values(&[returned.as_str()]).ok();
+            gauge.remove_label_values(&[recovered.as_str()]).ok();
         }
         self.missing_gateways = names;
     }

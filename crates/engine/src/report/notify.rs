@@ -1,11 +1,11 @@
 //! Notifies people of what changes in an Ingestor's status.
 
-use super::{PendingWrite, Reporter};
+use super::{PendingWrite, StatusReporter};
 use crate::status::{new_refusals_note, silence_notification};
 use controllers::notification;
 use ops::kube::failure::Failure;
 
-impl Reporter {
+impl StatusReporter {
     /// Creates a Kubernetes Event for an Ingestor whose requests were refused for a new reason.
     pub(super) async fn warn_of_refusals(&self, pending: &PendingWrite) {
         let PendingWrite {

@@ -10,14 +10,14 @@ use journal::facts::Facts;
 use pacing::account::{Ledger, RecentFailure};
 
 #[derive(Debug, Default)]
-pub(super) struct Recent {
-    pub(super) letter: Option<(Millis, String)>,
-    pub(super) expression: Option<(Millis, String)>,
+pub(super) struct RecentErrors {
+    pub(super) dead_letter: Option<(Millis, String)>,
+    pub(super) expression_error: Option<(Millis, String)>,
     /// Time until the dead letter or the failed expression is too old for the status, whichever comes first.
     pub(super) expires_in: Option<Duration>,
 }
 
-impl Recent {
+impl RecentErrors {
     /// Selects the Ingestor's last dead letter and last expression error for its status. Leaves out a failure that is
     /// older than [`RECENT_MS`], or that happened under an earlier spec.
     pub(super) fn from_ledger(
@@ -29,7 +29,7 @@ impl Recent {
     ) -> Self {
         let expires_in =
             |(at, _): &(Millis, String)| Millis(at.0.saturating_add(RECENT_MS)).since(now);
-        let to_report = |failure: &Option<RecentFailure>| {
+        let if_still_relevant = |failure: &Option<RecentFailure>| {
             let RecentFailure { at_and_why, spec } = failure.as_ref()?;
             if expires_in(at_and_why).is_zero() {
                 return None;
@@ -38,11 +38,14 @@ impl Recent {
             let is_current = digests.is_none_or(|(failed, current)| failed == current);
             is_current.then(|| at_and_why.clone())
         };
-        let (letter, expression) = (to_report(&ledger.letter), to_report(&ledger.expression));
+        let (letter, expression) = (
+            if_still_relevant(&ledger.letter),
+            if_still_relevant(&ledger.expression),
+        );
         Self {
             expires_in: letter.iter().chain(&expression).map(expires_in).min(),
-            letter,
-            expression,
+            dead_letter: letter,
+            expression_error: expression,
         }
     }
 }
@@ -51,9 +54,11 @@ impl Recent {
 fn digest_in_force(
     shared: &Shared,
     ingestor: &Ingestor,
-    facts: Option<&Facts>,
+    gateway_facts: Option<&Facts>,
 ) -> Option<SpecDigest> {
     let generation = ingestor.metadata.generation;
-    facts.filter(|facts| facts.refused.is_none() && facts.generation == generation)?;
+    gateway_facts.filter(|gateway_facts| {
+        gateway_facts.refused.is_none() && gateway_facts.generation == generation
+    })?;
     spec_text(shared, ingestor).map(|text| SpecDigest::of(&text))
 }

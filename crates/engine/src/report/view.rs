@@ -14,7 +14,7 @@ use journal::{
 };
 
 #[derive(Debug, Default)]
-pub(super) struct View {
+pub(super) struct ChangeTracker {
     holder: Option<Holder>,
     tenures: Arc<BTreeMap<Bucket, Tenure>>,
     /// The gateways' journals, each with how far this core has read the changes of event counts and endpoints.
@@ -31,7 +31,7 @@ pub(super) struct View {
     backlogs: HashMap<IngestorUid, u64>,
 }
 
-impl View {
+impl ChangeTracker {
     /// Reads what has changed since the last call in ownership, journals, Ingestors and running queues. Returns the
     /// Ingestors whose status must be checked. `Since::All` means that the list of changes is incomplete; for
     /// Ingestors, all of `tracked` are then returned too, since some may have been deleted.
@@ -57,7 +57,7 @@ impl View {
         let stages = shared.logs.outage_stages(now);
         is_all_stale |= self.outage_stages != stages;
         self.outage_stages = stages;
-        let is_served = !shared.logs.is_unserved(now);
+        let is_served = !shared.logs.are_all_unreachable(now);
         self.served_since = self.served_since.or(Some(now)).filter(|_| is_served);
         let mut must_recount = is_all_stale || !stale_buckets.is_empty();
         for (log, news_cursor) in &mut self.logs {
@@ -73,10 +73,10 @@ impl View {
             }
         }
         if must_recount {
-            self.count_all(shared, now);
+            self.recount_backlogs(shared, now);
         } else {
             for uid in &changed {
-                self.recount(shared, uid, now);
+                self.recount_backlog(shared, uid, now);
             }
         }
         let (cursor, ingestors) = shared.ingestors.since(self.ingestor_cursor);
@@ -89,7 +89,7 @@ impl View {
             Since::These(uids) => changed.extend(uids),
         }
         changed.extend(shared.sources.take_changed());
-        let active = shared.slots.uids();
+        let active = shared.running_queues.uids();
         changed.extend(std::mem::replace(&mut self.active_uids, active));
         changed.extend(self.active_uids.iter().cloned());
         if is_all_stale {
@@ -106,15 +106,15 @@ impl View {
         let before = self.logs.iter().map(|(log, _)| Arc::as_ptr(log));
         let is_same_list = before.eq(logs.iter().map(Arc::as_ptr));
         if !is_same_list {
-            let unread = |log| (log, NewsCursor::default());
-            self.logs = logs.into_iter().map(unread).collect();
+            let with_new_cursor = |log| (log, NewsCursor::default());
+            self.logs = logs.into_iter().map(with_new_cursor).collect();
         }
         let had_all_counts = std::mem::replace(&mut self.has_all_counts, has_all_counts);
         had_all_counts != has_all_counts || !is_same_list
     }
 
     /// Recomputes the backlog of every Ingestor in the owned buckets.
-    fn count_all(&mut self, shared: &Shared, now: Instant) {
+    fn recount_backlogs(&mut self, shared: &Shared, now: Instant) {
         self.backlogs.clear();
         for (uid, backlog) in shared.logs.backlogs(now) {
             if self.tenures.contains_key(&Bucket::of(&uid)) {
@@ -123,7 +123,7 @@ impl View {
         }
     }
 
-    fn recount(&mut self, shared: &Shared, uid: &IngestorUid, now: Instant) {
+    fn recount_backlog(&mut self, shared: &Shared, uid: &IngestorUid, now: Instant) {
         if self.tenures.contains_key(&Bucket::of(uid)) {
             match shared.logs.backlog(uid, now) {
                 0 => self.backlogs.remove(uid),
@@ -154,7 +154,7 @@ impl View {
     /// gateway may have events that this core hasn't heard of.
     pub(super) fn served_for(&self, shared: &Shared, now: Instant) -> Option<Duration> {
         let since = self.served_since?;
-        let is_known = self.has_all_counts && !shared.logs.is_any_lost(now);
+        let is_known = self.has_all_counts && !shared.logs.has_recent_outage(now);
         is_known.then(|| now.saturating_duration_since(since))
     }
 

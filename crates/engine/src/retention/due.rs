@@ -45,8 +45,8 @@ pub fn due(object: &Aging, now: Millis) -> Due {
         return Due::No;
     };
     let age = now.0.saturating_sub(created.0.as_millisecond());
-    let is_young = age < i64::from(ttl).saturating_mul(1_000);
-    if is_young || meta.deletion_timestamp.is_some() || window_is_open(object, now) {
+    let is_within_ttl = age < i64::from(ttl).saturating_mul(1_000);
+    if is_within_ttl || meta.deletion_timestamp.is_some() || window_is_open(object, now) {
         return Due::No;
     }
     let window_end = annotation(object, WINDOW_END).and_then(parse_time);
@@ -55,7 +55,7 @@ pub fn due(object: &Aging, now: Millis) -> Due {
         (Some(ingestor), Some(record)) => Due::Unless {
             ingestor: ingestor.to_owned(),
             record,
-            logs: logs_counted(record, &object.spec.applied),
+            logs: contributing_logs(record, &object.spec.applied),
             before: window_end,
         },
         // Without our annotations, no event in a journal is known to depend on the Observation.
@@ -87,7 +87,7 @@ fn parse_log(text: &str) -> Option<LogId> {
 }
 
 /// Returns the journals whose events an Observation counts: that of `record`, which created it, and those in `applied`.
-fn logs_counted(record: RecordId, applied: &[Applied]) -> Vec<LogId> {
+fn contributing_logs(record: RecordId, applied: &[Applied]) -> Vec<LogId> {
     let counted = applied.iter().filter_map(|entry| parse_log(&entry.log));
     let others = counted.filter(|log| *log != record.log);
     [record.log].into_iter().chain(others).collect()

@@ -5,7 +5,7 @@
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::{saturating_i64, time};
+use super::{saturating_i64, to_timestamp};
 use api::ingestor::{REFUSALS, REFUSED_MESSAGE, RefusedRequests};
 use base::Millis;
 use journal::facts::RefusedRequests as GatewayRefusals;
@@ -23,13 +23,16 @@ const MAX_NOTE_CHARS: usize = 500;
 /// and newest first. A count may fall only if all gateways have reported (`is_complete`). Old reasons expire.
 pub(super) fn merge_refusals(
     reported: &[GatewayRefusals],
-    before: &[RefusedRequests],
+    stored_entries: &[RefusedRequests],
     is_complete: bool,
     now: Millis,
 ) -> Vec<RefusedRequests> {
     let mut entries: Vec<_> = reported.iter().map(to_status_entry).collect();
     for entry in &mut entries {
-        let Some(stored) = before.iter().find(|stored| stored.reason == entry.reason) else {
+        let Some(stored) = stored_entries
+            .iter()
+            .find(|stored| stored.reason == entry.reason)
+        else {
             continue;
         };
         let count = entry.count.max(if is_complete { 0 } else { stored.count });
@@ -40,8 +43,10 @@ pub(super) fn merge_refusals(
         entry.count = count;
     }
     let is_reported = |reason: &str| reported.iter().any(|entry| entry.reason == reason);
-    let remembered = before.iter().filter(|stored| !is_reported(&stored.reason));
-    entries.extend(remembered.map(|stored| RefusedRequests {
+    let only_stored = stored_entries
+        .iter()
+        .filter(|stored| !is_reported(&stored.reason));
+    entries.extend(only_stored.map(|stored| RefusedRequests {
         count: if is_complete { 0 } else { stored.count },
         ..stored.clone()
     }));
@@ -81,7 +86,7 @@ fn to_status_entry(reported: &GatewayRefusals) -> RefusedRequests {
     RefusedRequests {
         reason: truncate_chars(&reported.reason, 64),
         count: saturating_i64(reported.count),
-        last_time: time(reported.last_at).to_string(),
+        last_time: to_timestamp(reported.last_at).to_string(),
         message: truncate_chars(&reported.detail, REFUSED_MESSAGE),
         client: truncate_chars(&reported.client, 64),
         request_id: truncate_chars(&reported.request_id, 64),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
 use serde_json::{Value, json};
 
-use super::{ConditionState, StatusInputs, condition_false, condition_true, time};
+use super::{ConditionState, StatusInputs, condition_false, condition_true, to_timestamp};
 use api::{
     Ingestor, IngestorStatus,
     condition::{ConditionType, Reason},
@@ -26,17 +26,20 @@ pub(super) fn silent_condition(
     inputs: &StatusInputs<'_>,
     last_event: Option<&str>,
 ) -> Option<ConditionState> {
-    let interval = expected_every(inputs.ingestor)?;
+    let interval = silent_after(inputs.ingestor)?;
     let status = inputs.ingestor.status.as_ref();
-    match status.and_then(find_silent) {
-        Some(before) if before.status == "True" => {
-            let stored = status.and_then(|status| status.last_event_time.as_deref());
-            if last_event == stored {
-                return Some(condition_true(Reason::EventOverdue, before.message.clone()));
+    match status.and_then(find_silent_condition) {
+        Some(stored_condition) if stored_condition.status == "True" => {
+            let stored_last_event = status.and_then(|status| status.last_event_time.as_deref());
+            if last_event == stored_last_event {
+                return Some(condition_true(
+                    Reason::EventOverdue,
+                    stored_condition.message.clone(),
+                ));
             }
         }
-        Some(before) => {
-            let since = quiet_since(before, last_event);
+        Some(stored_condition) => {
+            let since = quiet_since(stored_condition, last_event);
             let is_grace_over = |served_for: Duration| served_for >= interval.min(OUTAGE_GRACE);
             let is_overdue = overdue_at(since, interval) <= inputs.now;
             if is_overdue && inputs.served_for.is_some_and(is_grace_over) {
@@ -57,8 +60,8 @@ pub(crate) fn silence_recheck_after(
     status: &IngestorStatus,
     now: Millis,
 ) -> Option<Duration> {
-    let interval = expected_every(ingestor)?;
-    let silent = find_silent(status).filter(|silent| silent.status == "False")?;
+    let interval = silent_after(ingestor)?;
+    let silent = find_silent_condition(status).filter(|silent| silent.status == "False")?;
     let since = quiet_since(silent, status.last_event_time.as_deref());
     let wait = overdue_at(since, interval).since(now);
     Some(if wait.is_zero() { RECHECK_AFTER } else { wait })
@@ -72,8 +75,8 @@ pub(crate) fn silence_notification(
     now: Millis,
 ) -> Option<(String, Value)> {
     let is_silent = |silent: &&Condition| silent.status == "True";
-    let before = ingestor.status.as_ref().and_then(find_silent);
-    let (id, ended, text) = match (before.filter(is_silent), find_silent(new)) {
+    let before = ingestor.status.as_ref().and_then(find_silent_condition);
+    let (id, ended, text) = match (before.filter(is_silent), find_silent_condition(new)) {
         (None, Some(after)) if is_silent(&after) => {
             (after.message.clone(), false, after.message.clone())
         }
@@ -92,7 +95,7 @@ pub(crate) fn silence_notification(
     let name = meta.name.as_deref().unwrap_or_default();
     let spec = json!({
         "source": "zen-fabric", "category": "operations", "severity": "high", "eventType": "sender_silent",
-        "detectedAt": time(now).to_string(), "ended": ended,
+        "detectedAt": to_timestamp(now).to_string(), "ended": ended,
         "resource": {
             "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor", "name": name, "namespace": meta.namespace,
         },
@@ -102,12 +105,12 @@ pub(crate) fn silence_notification(
     Some((id, spec))
 }
 
-fn expected_every(ingestor: &Ingestor) -> Option<Duration> {
+fn silent_after(ingestor: &Ingestor) -> Option<Duration> {
     let interval = ingestor.spec.silent_after.as_ref();
     duration::parse(interval.filter(|_| ingestor.spec.enabled)?).ok()
 }
 
-fn find_silent(status: &IngestorStatus) -> Option<&Condition> {
+fn find_silent_condition(status: &IngestorStatus) -> Option<&Condition> {
     let mut conditions = status.conditions.iter();
     conditions.find(|condition| condition.type_ == ConditionType::Silent.as_str())
 }
@@ -132,7 +135,7 @@ mod tests {
 
     use super::*;
     use crate::status::{
-        project,
+        compute_status,
         tests::{ingestor, inputs},
     };
     use journal::Tally;
@@ -158,7 +161,7 @@ mod tests {
 
         /// Lets a core look at the Ingestor. If `crashes`, the core ends before it writes the status.
         fn reconcile(&mut self, now: i64, served_for: Option<i64>, crashes: bool) {
-            let status = project(&StatusInputs {
+            let status = compute_status(&StatusInputs {
                 tally: self.tally,
                 served_for: served_for.map(|millis| Duration::from_millis(millis.unsigned_abs())),
                 now: Millis(now),

@@ -12,7 +12,7 @@ use super::{
 use api::{
     Ingestor,
     condition::{ConditionType, Reason},
-    ingestor::{Followed, Gap, Inside, Missed},
+    ingestor::{ClusterSource, Followed, Gap, Missed},
 };
 use base::Millis;
 use controllers::{
@@ -25,7 +25,7 @@ use journal::facts::Refusal;
 /// Returns how far the Ingestor has read its objects or logs: as last reported, or else as the status has it. Returns
 /// `None` for a webhook.
 pub(super) fn source_progress(inputs: &StatusInputs<'_>) -> Option<Followed> {
-    inputs.ingestor.spec.source.inside()?;
+    inputs.ingestor.spec.source.in_cluster()?;
     let before = inputs.ingestor.status.as_ref();
     let reported = inputs.source.map(|state| &state.followed);
     reported.or_else(|| before?.source.as_ref()).cloned()
@@ -33,7 +33,7 @@ pub(super) fn source_progress(inputs: &StatusInputs<'_>) -> Option<Followed> {
 
 /// Returns whether a source has just got its first position to resume from, or the first under changed settings (`of`
 /// is their digest). From then on no change is missed.
-pub(super) fn has_begun(before: Option<&Followed>, after: Option<&Followed>) -> bool {
+pub(super) fn got_first_position(before: Option<&Followed>, after: Option<&Followed>) -> bool {
     let has_position = |followed: &Followed| {
         followed.version.is_some() || followed.list.is_some() || followed.lines.is_some()
     };
@@ -45,12 +45,12 @@ pub(super) fn has_begun(before: Option<&Followed>, after: Option<&Followed>) -> 
 
 /// Returns the stored condition `Ready` of an Ingestor that follows objects or logs, while its source hasn't reported
 /// to this core yet, as after a takeover. Only a condition of the current generation counts.
-pub(super) fn ready_of_former_owner<'a>(inputs: &StatusInputs<'a>) -> Option<&'a Condition> {
+pub(super) fn inherited_ready_condition<'a>(inputs: &StatusInputs<'a>) -> Option<&'a Condition> {
     let ingestor = inputs.ingestor;
     if inputs.source.is_some() || !ingestor.spec.enabled {
         return None;
     }
-    ingestor.spec.source.inside()?;
+    ingestor.spec.source.in_cluster()?;
     let mut stored = ingestor.status.iter().flat_map(|status| &status.conditions);
     stored.find(|condition| {
         condition.type_ == ConditionType::Ready.as_str()
@@ -88,11 +88,14 @@ pub(super) fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
 
 /// Computes `Ready` for an Ingestor that follows objects or logs. `Stands` means that the source is stalled; a stall
 /// for a full journal still counts as ready.
-pub(super) fn ready_condition(inputs: &StatusInputs<'_>, source: Inside<'_>) -> ConditionState {
+pub(super) fn ready_condition(
+    inputs: &StatusInputs<'_>,
+    source: ClusterSource<'_>,
+) -> ConditionState {
     let namespace = inputs.ingestor.metadata.namespace.as_deref();
     let namespace = namespace.unwrap_or_default();
     let kind = rights::resource(source);
-    let scope = rights::scope_words(source, namespace);
+    let scope = rights::describe_scope(source, namespace);
     let feed_state = inputs.source.map(|state| &state.standing);
     let trouble = match feed_state {
         None | Some(FeedState::Begins) => {
@@ -158,7 +161,7 @@ fn recent_gap<'a>(
     source: Option<&'a SourceState>,
     now: Millis,
 ) -> Option<(&'a Gap, i64)> {
-    ingestor.spec.source.inside()?;
+    ingestor.spec.source.in_cluster()?;
     let stored = || ingestor.status.as_ref()?.source.as_ref();
     let followed = source.map_or_else(stored, |state| Some(&state.followed));
     let gap = followed?.last_gap.as_ref()?;

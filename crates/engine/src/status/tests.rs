@@ -55,12 +55,12 @@ fn brief(status: &IngestorStatus) -> Vec<String> {
 
 /// Returns the status of a plain Ingestor about which the gateways report these facts.
 fn status_with(facts: &Facts) -> IngestorStatus {
-    project(&inputs(&ingestor(&json!({})), Some(facts)))
+    compute_status(&inputs(&ingestor(&json!({})), Some(facts)))
 }
 
 #[track_caller]
 fn assert_condition(inputs: &StatusInputs<'_>, expected: &str) {
-    let found = brief(&project(inputs));
+    let found = brief(&compute_status(inputs));
     assert!(found.contains(&expected.into()), "{expected}: {found:?}");
 }
 
@@ -177,7 +177,7 @@ fn every_fault_has_its_condition() {
         assert_condition(&inputs(ingestor, facts), expected);
     }
     let one_copy = ingestor(&json!({ "placement": {} }));
-    let status = project(&inputs(&one_copy, Some(&single)));
+    let status = compute_status(&inputs(&one_copy, Some(&single)));
     assert_eq!(status.conditions.len(), 3, "no condition Protected");
 }
 
@@ -244,7 +244,7 @@ fn degraded_ranks_causes_and_expires() {
     inputs.letter = Some(&reported);
     assert_condition(&inputs, "Degraded=True DeadLetters");
     inputs.held = Some("create observation team/x: 403 Forbidden: no");
-    let status = project(&inputs);
+    let status = compute_status(&inputs);
     assert!(brief(&status).contains(&"Degraded=True WritesHeld".into()));
     assert_eq!(status.conditions[2].message, inputs.held.unwrap());
     inputs.held = None;
@@ -262,7 +262,7 @@ fn a_conflict_names_the_owner() {
     let owners = paths::owners([&mine, &older]);
     let mut inputs = inputs(&mine, Some(&facts));
     inputs.conflict = owners.conflict(&mine);
-    let status = project(&inputs);
+    let status = compute_status(&inputs);
     assert!(brief(&status).contains(&"Accepted=False PathConflict".into()));
     assert!(brief(&status).contains(&"Ready=False PathConflict".into()));
     assert!(status.conditions[0].message.contains("first"));
@@ -271,19 +271,19 @@ fn a_conflict_names_the_owner() {
 #[test]
 fn transition_time_changes_only_with_status() {
     let (mut ingestor, facts) = (ingestor(&json!({})), serving());
-    let first = project(&inputs(&ingestor, Some(&facts)));
+    let first = compute_status(&inputs(&ingestor, Some(&facts)));
     assert_eq!(change(None, &first), StatusChange::Conditions);
     ingestor.status = Some(first.clone());
     let mut later = inputs(&ingestor, Some(&facts));
     later.now = Millis(later.now.0 + 60_000);
-    let second = project(&later);
+    let second = compute_status(&later);
     assert_eq!(change(Some(&first), &second), StatusChange::Nothing);
     later.tally.requests = 1;
     later.tally.observed = 1;
-    let third = project(&later);
+    let third = compute_status(&later);
     assert_eq!(change(Some(&first), &third), StatusChange::Counters);
     later.held = Some("x");
-    let fourth = project(&later);
+    let fourth = compute_status(&later);
     assert_eq!(change(Some(&third), &fourth), StatusChange::Conditions);
     let pairs = third.conditions.iter().zip(&fourth.conditions);
     let is_kept = pairs.map(|(old, new)| old.last_transition_time == new.last_transition_time);
@@ -302,19 +302,19 @@ fn a_missing_gateway_is_named() {
     let (there, gone) = ([waits(7, None)], [waits(7, Some("2026-01-01T00:00:00Z"))]);
     let mut current = inputs(&ingestor, Some(&facts));
     current.waiting = &there;
-    let first = project(&current);
+    let first = compute_status(&current);
     assert_eq!(first.waiting, there);
     assert_eq!(brief(&first)[2], "Degraded=False AsExpected");
     current.waiting = &gone;
     current.held = Some("x");
-    let second = project(&current);
+    let second = compute_status(&current);
     assert_eq!(change(Some(&first), &second), StatusChange::Conditions);
     assert_eq!(brief(&second)[2], "Degraded=True GatewayMissing");
     let message = &second.conditions[2].message;
     let expected = "gateway-1 hasn't responded since 2026-01-01T00:00:00Z, and 7 accepted events";
     assert!(message.contains(expected), "{message}");
     ingestor.status = Some(second.clone());
-    let unsure = project(&StatusInputs {
+    let unsure = compute_status(&StatusInputs {
         whole: false,
         ..inputs(&ingestor, Some(&facts))
     });
@@ -328,7 +328,7 @@ fn conditions_of_others_are_left_alone() {
     stored.conditions[0].type_ = "ReviewedBySecurity".into();
     let foreign = stored.conditions[0].clone();
     ingestor.status = Some(stored);
-    let status = project(&inputs(&ingestor, Some(&facts)));
+    let status = compute_status(&inputs(&ingestor, Some(&facts)));
     assert!(status.conditions.contains(&foreign));
 }
 
@@ -336,7 +336,7 @@ fn conditions_of_others_are_left_alone() {
 fn new_owner_changes_nothing_and_counters_never_fall() {
     let (mut ingestor, facts) = (ingestor(&json!({})), serving());
     let status = |ingestor: &Ingestor, tally, whole| {
-        project(&StatusInputs {
+        compute_status(&StatusInputs {
             tally,
             whole,
             ..inputs(ingestor, Some(&facts))
@@ -422,7 +422,7 @@ fn waiting_source_reports_invalid_mapping() {
         let (ingestor, reported) = following(state, None);
         let mut inputs = inputs(&ingestor, Some(facts));
         inputs.source = Some(&reported);
-        brief(&project(&inputs))[1].clone()
+        brief(&compute_status(&inputs))[1].clone()
     };
     let unavailable = "Ready=False GatewayUnavailable";
     assert_eq!(ready(Trouble::NoMapping, &facts), unavailable);

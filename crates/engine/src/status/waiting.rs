@@ -6,7 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use super::{saturating_i64, time};
+use super::{saturating_i64, to_timestamp};
 use api::ingestor::{GATEWAYS, Waiting};
 use base::{LogId, Millis};
 
@@ -51,28 +51,28 @@ pub fn step(lost_for: Duration) -> u8 {
 #[must_use]
 pub fn waiting(
     backlogs: &[GatewayBacklog],
-    before: &[Waiting],
-    age: Duration,
+    stored_entries: &[Waiting],
+    uptime: Duration,
     now: Millis,
 ) -> Vec<Waiting> {
     let lost_at = |lost_for: Duration| {
         let lost_for = i64::try_from(lost_for.as_millis()).unwrap_or(i64::MAX);
-        time(Millis(now.0.saturating_sub(lost_for))).to_string()
+        to_timestamp(Millis(now.0.saturating_sub(lost_for))).to_string()
     };
     let missing_since = |stored: Option<&Waiting>, lost_for: Duration| {
         let stored = stored.and_then(|stored| stored.missing_since.clone());
         stored.or_else(|| (lost_for >= MISSING).then(|| lost_at(lost_for)))
     };
-    let keep = |stored: &Waiting, lost_for| Waiting {
+    let keep_stored = |stored: &Waiting, lost_for| Waiting {
         missing_since: missing_since(Some(stored), lost_for),
         ..stored.clone()
     };
     let mut entries = Vec::new();
     for backlog in backlogs {
         let log = backlog.log.to_string();
-        let stored = before.iter().find(|stored| stored.log == log);
+        let stored = stored_entries.iter().find(|stored| stored.log == log);
         if backlog.written {
-            entries.extend(stored.map(|stored| keep(stored, backlog.lost_for)));
+            entries.extend(stored.map(|stored| keep_stored(stored, backlog.lost_for)));
         } else if backlog.events > 0 {
             let is_reachable = backlog.lost_for.is_zero();
             entries.push(Waiting {
@@ -83,10 +83,10 @@ pub fn waiting(
             });
         }
     }
-    for stored in before {
+    for stored in stored_entries {
         let mut known_logs = backlogs.iter().map(|backlog| backlog.log.to_string());
         if !known_logs.any(|log| log == stored.log) {
-            entries.push(keep(stored, age));
+            entries.push(keep_stored(stored, uptime));
         }
     }
     // Missing gateways sort first, so that they survive the truncation.

@@ -87,18 +87,21 @@ fn every_status_has_its_verdict() {
 
 #[test]
 fn dead_letter_needs_a_passing_probe() {
-    assert_eq!(after_plain(Ok(())), Verdict::Dead(DeadReason::Refused));
+    assert_eq!(
+        verdict_after_dry_run(Ok(())),
+        Verdict::Dead(DeadReason::Refused)
+    );
     for code in [400, 413, 422] {
         let refused = answer(Verb::DryRun, code, "Invalid", "observations", "a policy");
         let held = Verdict::HoldIngestor(HoldReason::Policy);
-        assert_eq!(after_plain(Err(&refused)), held);
+        assert_eq!(verdict_after_dry_run(Err(&refused)), held);
     }
     let forbidden = answer(Verb::DryRun, 403, "Forbidden", "observations", "no");
     let held = Verdict::HoldIngestor(HoldReason::Forbidden);
-    assert_eq!(after_plain(Err(&forbidden)), held);
+    assert_eq!(verdict_after_dry_run(Err(&forbidden)), held);
     let away = broken(Cause::Unreachable("refused".into()));
     let held = Verdict::HoldName(HoldReason::Unreachable);
-    assert_eq!(after_plain(Err(&away)), held);
+    assert_eq!(verdict_after_dry_run(Err(&away)), held);
 }
 
 proptest::proptest! {

@@ -7,7 +7,7 @@ use futures::FutureExt as _;
 use tokio::sync::Notify;
 use tracing::error;
 
-use super::{NO_NAME, Queue};
+use super::{IngestorQueue, WHOLE_INGESTOR};
 use crate::{
     log::{ClaimedBucket, QueuePermit},
     shared::Shared,
@@ -30,7 +30,7 @@ struct QueueGuard {
 impl QueueGuard {
     /// Ends the queue's run, or returns a permit for another one.
     fn finish_or_restart(&self) -> Option<QueuePermit> {
-        let slots = &self.shared.slots;
+        let slots = &self.shared.running_queues;
         slots.finish_or_restart(&self.uid, self.log, &self.wake_up)
     }
 }
@@ -58,7 +58,7 @@ pub(crate) async fn run(
     };
     let mut permit = Some(permit);
     while let Some(current) = permit {
-        run_until_no_panic(&guard, current.claimed()).await;
+        run_restarting_on_panic(&guard, current.claimed()).await;
         forget_holds(&guard);
         // The slot is freed or handed on first: dropping `current` may mark the bucket as idle.
         permit = guard.finish_or_restart();
@@ -66,11 +66,11 @@ pub(crate) async fn run(
 }
 
 /// Runs the Ingestor's queue to its end. After a panic, backs off the Ingestor's writes and starts a new queue.
-async fn run_until_no_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
+async fn run_restarting_on_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
     let QueueGuard { shared, uid, .. } = guard;
     loop {
         let wake_up = Arc::clone(&guard.wake_up);
-        let queue = Queue::new(shared, claimed, uid, wake_up);
+        let queue = IngestorQueue::new(shared, claimed, uid, wake_up);
         // This is unwind-safe: the queue is discarded, and the locks on its shared state don't poison.
         if AssertUnwindSafe(queue.run()).catch_unwind().await.is_ok() {
             return;
@@ -87,9 +87,9 @@ async fn run_until_no_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
             let account = shared.accounts.get_or_create(uid);
             let mut ledger = account.lock();
             if ledger.holds.ingestor_failed(now, failed, jitter).is_some() {
-                shared.metrics.holding(failed.reason);
+                shared.metrics.count_hold(failed.reason);
             }
-            ledger.holds.wait(now, NO_NAME)
+            ledger.holds.held_until(now, WHOLE_INGESTOR)
         };
         tokio::select! {
             () = claimed.stop.cancelled() => return,
@@ -103,7 +103,7 @@ async fn run_until_no_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
 /// bucket's next owner tries the writes anew, even if that is this core again.
 fn forget_holds(guard: &QueueGuard) {
     let QueueGuard { shared, uid, .. } = guard;
-    if !shared.slots.is_running_elsewhere(uid, guard.log)
+    if !shared.running_queues.is_running_elsewhere(uid, guard.log)
         && let Some(account) = shared.accounts.find(uid)
     {
         let mut ledger = account.lock();

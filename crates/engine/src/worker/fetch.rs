@@ -8,12 +8,12 @@ use std::{
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
-    MAX_BYTES, MAX_ITEMS, Queue,
-    tenant::{Tenant, check_tenant},
+    IngestorQueue, MAX_BYTES, MAX_ITEMS,
+    tenant::{NamespaceCheck, check_namespace},
 };
 use crate::{
-    log::ClaimedBucket, queue::Home, redelivery::Delivery, shared::Shared, specs::Decider,
-    verdict::DeadReason, writer::Trouble,
+    log::ClaimedBucket, queue::TargetNamespace, redelivery::Delivery, shared::Shared,
+    specs::Decider, verdict::DeadReason, writer::Trouble,
 };
 use api::ingestor::Strategy;
 use base::{IngestorUid, Letter, Position, Record, time::Clock};
@@ -45,16 +45,16 @@ pub(super) struct Fetched {
     /// True if the journal has no more events of the Ingestor.
     pub(super) is_caught_up: bool,
     /// Why the next event can't be processed yet, such as missing settings. `None`: nothing is in the way.
-    pub(super) trouble: Option<Trouble>,
+    pub(super) blocker: Option<Trouble>,
     /// Part of the memory budget that these events take, with the Observations that they become.
     pub(super) memory: Option<OwnedSemaphorePermit>,
 }
 
 impl Fetched {
     /// Stops reading before an event that can't be processed yet. The event is read again later.
-    fn stop_for(&mut self, trouble: Trouble) {
+    fn stop_early(&mut self, trouble: Trouble) {
         self.is_caught_up = false;
-        self.trouble = Some(trouble);
+        self.blocker = Some(trouble);
     }
 }
 
@@ -62,7 +62,7 @@ impl Fetched {
 #[derive(Debug)]
 pub(super) struct Decided {
     pub(super) record: Record,
-    pub(super) home: Arc<Home>,
+    pub(super) home: Arc<TargetNamespace>,
     pub(super) decision: Decision,
     /// Set if another gateway may have accepted the same request, which must count only once.
     pub(super) delivery: Option<Delivery>,
@@ -76,10 +76,10 @@ pub(super) fn try_reserve_memory(
     limit: FetchLimit,
 ) -> Option<OwnedSemaphorePermit> {
     let budget = Arc::clone(&claimed.log.memory_budget);
-    budget.try_acquire_many_owned(kib(limit)).ok()
+    budget.try_acquire_many_owned(limit_in_kib(limit)).ok()
 }
 
-fn kib(limit: FetchLimit) -> u32 {
+fn limit_in_kib(limit: FetchLimit) -> u32 {
     u32::try_from(limit.bytes.div_ceil(1_024)).unwrap_or(u32::MAX)
 }
 
@@ -97,43 +97,47 @@ pub(super) async fn fetch(
         memory
     } else {
         let budget = Arc::clone(&claimed.log.memory_budget);
-        budget.acquire_many_owned(kib(limit)).await.ok()
+        budget.acquire_many_owned(limit_in_kib(limit)).await.ok()
     };
-    shared.slots.mark_fetching(&uid, claimed.log.id);
+    shared.running_queues.mark_fetching(&uid, claimed.log.id);
     let call = claimed.subscription.fetch(&uid, after, limit);
-    let journal::Fetched { records, end } = claimed.log.track(&*shared.clock, call).await?;
+    let journal::Fetched { records, end } = claimed.log.track_call(&*shared.clock, call).await?;
     let mut fetched = Fetched {
         decided: Vec::with_capacity(records.len()),
         is_caught_up: end,
-        trouble: None,
+        blocker: None,
         memory,
     };
-    let mut tenants: Vec<(Arc<Home>, Tenant)> = Vec::new();
+    let mut checked_namespaces: Vec<(Arc<TargetNamespace>, NamespaceCheck)> = Vec::new();
     let (mut items, mut size) = (0, 0);
     let mut time_slice = TimeSlice(shared.clock.instant());
     for record in records {
-        let decider = match decider(&shared, &claimed, &record).await? {
+        let decider = match load_decider(&shared, &claimed, &record).await? {
             Ok(decider) => decider,
             Err(trouble) => {
-                fetched.stop_for(trouble);
+                fetched.stop_early(trouble);
                 break;
             }
         };
-        let checked = tenants.iter().find(|(home, _)| *home == decider.home);
-        let tenant = if let Some((_, tenant)) = checked {
-            tenant.clone()
+        let checked = checked_namespaces
+            .iter()
+            .find(|(home, _)| *home == decider.home);
+        let check = if let Some((_, check)) = checked {
+            check.clone()
         } else {
-            let tenant = check_tenant(&shared, &decider.home).await;
-            tenants.push((Arc::clone(&decider.home), tenant.clone()));
-            tenant
+            let check = check_namespace(&shared, &decider.home).await;
+            checked_namespaces.push((Arc::clone(&decider.home), check.clone()));
+            check
         };
         let span = context::decide_span(record.event.traceparent.as_deref());
         let mut decision = span.in_scope(|| decider.compiled.decide(&record));
-        match tenant {
-            Tenant::Same => {}
-            Tenant::Dead(reason, message) => dead_letter_all(&mut decision, reason, &message),
-            Tenant::Unknown(trouble) => {
-                fetched.stop_for(trouble);
+        match check {
+            NamespaceCheck::Unchanged => {}
+            NamespaceCheck::Gone(reason, message) => {
+                dead_letter_all(&mut decision, reason, &message);
+            }
+            NamespaceCheck::Unknown(trouble) => {
+                fetched.stop_early(trouble);
                 break;
             }
         }
@@ -162,13 +166,14 @@ pub(super) async fn fetch(
     Ok(fetched)
 }
 
-impl Queue {
+impl IngestorQueue {
     /// Adds an event to those that are being processed. If another gateway has accepted the same request, and its
     /// event is finished already, this one ends without a write.
     pub(super) fn admit(&mut self, decided: Decided) {
         let (record, items) = (&decided.record, decided.decision.items);
-        let is_twin = |delivery| self.shared.finished_requests.lock().has_twin_of(&delivery);
-        if decided.delivery.is_some_and(is_twin) {
+        let is_finished_elsewhere =
+            |delivery| self.shared.finished_requests.lock().has_twin_of(&delivery);
+        if decided.delivery.is_some_and(is_finished_elsewhere) {
             return self.window.admit_twin(record, items.len());
         }
         self.window
@@ -181,7 +186,7 @@ impl Queue {
     /// Collects the outcomes of finished events, and remembers their requests to recognise duplicates from other
     /// gateways. A request that led to a dead letter isn't remembered, so that a repetition of it is processed.
     pub(super) fn collect_outcomes(&mut self) {
-        let ends = self.window.ended();
+        let ends = self.window.take_outcomes();
         let succeeded = ends.iter().filter(|end| end.letters.is_empty());
         for delivery in succeeded.filter_map(|end| self.window.delivery(end.position)) {
             self.shared.finished_requests.lock().note(delivery);
@@ -197,17 +202,17 @@ fn grow_reservation(
     claimed: &ClaimedBucket,
 ) -> bool {
     let Some(memory) = memory else { return true };
-    let missing = size.div_ceil(1_024).saturating_sub(memory.num_permits());
-    let Ok(missing) = u32::try_from(missing) else {
+    let missing_kib = size.div_ceil(1_024).saturating_sub(memory.num_permits());
+    let Ok(missing_kib) = u32::try_from(missing_kib) else {
         return false;
     };
-    let reserved = Arc::clone(&claimed.log.memory_budget).try_acquire_many_owned(missing);
+    let reserved = Arc::clone(&claimed.log.memory_budget).try_acquire_many_owned(missing_kib);
     reserved.map(|more| memory.merge(more)).is_ok()
 }
 
 /// Returns the compiled spec under which an event was accepted, from the cache or else from the journal. The outer
 /// error is a failed call to the journal; the inner one is a spec that is missing or doesn't compile.
-async fn decider(
+async fn load_decider(
     shared: &Shared,
     claimed: &ClaimedBucket,
     record: &Record,
@@ -216,7 +221,7 @@ async fn decider(
     let mut compiled = shared.specs.get(digest, || None);
     if matches!(compiled, Ok(None)) {
         let call = claimed.subscription.spec(digest);
-        let text = claimed.log.track(&*shared.clock, call).await?;
+        let text = claimed.log.track_call(&*shared.clock, call).await?;
         compiled = shared.specs.get(digest, || text);
     }
     let cause = match compiled {

@@ -1,11 +1,11 @@
 //! Keeps the rate of an Ingestor's writes at the `maxPerMinute` of its current spec.
 
-use super::Queue;
+use super::IngestorQueue;
 use crate::{log::ClaimedBucket, shared::Shared};
 use base::IngestorUid;
 use ops::kube::failure::Verb;
 
-impl Queue {
+impl IngestorQueue {
     /// Limits the writes of Observations to `maxPerMinute` in the Ingestor's current spec. If this core's watch
     /// hasn't shown the Ingestor, asks the API server: it may be new. Events of a deleted Ingestor have no limit.
     pub(super) async fn apply_rate_limit(&mut self) {
@@ -34,12 +34,12 @@ async fn fetch_rate_limit(
     uid: &IngestorUid,
 ) -> Option<u32> {
     let call = claimed.log.states.spec_in_force(uid);
-    let spec = claimed.log.track(&*shared.clock, call).await?;
+    let spec = claimed.log.track_call(&*shared.clock, call).await?;
     let decider = shared.specs.get(spec.digest, || Some(spec.text)).ok()??;
     let identity = &decider.compiled.spec().ingestor;
     let api = shared.writer.observations();
     let read = api.ingestor(&identity.namespace, &identity.name);
     let ingestor = shared.writer.call(Verb::Get, read).await.ok()?;
-    let is_same = ingestor.metadata.uid.as_deref() == Some(&*uid.0);
-    is_same.then_some(ingestor.spec.output.observation.max_per_minute)?
+    let has_same_uid = ingestor.metadata.uid.as_deref() == Some(&*uid.0);
+    has_same_uid.then_some(ingestor.spec.output.observation.max_per_minute)?
 }

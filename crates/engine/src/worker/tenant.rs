@@ -2,7 +2,7 @@
 //! name is another tenant, and gets none of the event's Observations.
 
 use crate::{
-    queue::{Batch, Home},
+    queue::{Batch, TargetNamespace},
     shared::Shared,
     verdict::{DeadReason, Verdict, verdict},
     writer::{Scope, Trouble, Writer, Written},
@@ -12,35 +12,35 @@ use pacing::hold::HoldReason;
 
 /// State of the namespace for which an event was accepted: still there, gone, or replaced by another.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Tenant {
-    Same,
-    Dead(DeadReason, String),
+pub(super) enum NamespaceCheck {
+    Unchanged,
+    Gone(DeadReason, String),
     Unknown(Trouble),
 }
 
 /// Checks that an event's namespace (`home`) still has the UID that it had when the event was accepted. Asks the API
 /// server only if the watch doesn't confirm the UID.
-pub(super) async fn check_tenant(shared: &Shared, home: &Home) -> Tenant {
+pub(super) async fn check_namespace(shared: &Shared, home: &TargetNamespace) -> NamespaceCheck {
     let (name, recorded) = (&*home.namespace, &*home.uid);
     if shared.namespaces.is(name, recorded) {
-        return Tenant::Same;
+        return NamespaceCheck::Unchanged;
     }
     let writer = &shared.writer;
     let read = writer.observations().namespace_uid(name);
     match writer.call(Verb::Get, read).await {
-        Ok(uid) if uid == recorded => Tenant::Same,
-        Ok(uid) => Tenant::Dead(
+        Ok(uid) if uid == recorded => NamespaceCheck::Unchanged,
+        Ok(uid) => NamespaceCheck::Gone(
             DeadReason::NamespaceReplaced,
             format!("namespace {name} has the UID {uid}; the event was accepted for {recorded}"),
         ),
         Err(failure) => match verdict(&failure) {
-            Verdict::Dead(reason) => Tenant::Dead(reason, failure.to_string()),
+            Verdict::Dead(reason) => NamespaceCheck::Gone(reason, failure.to_string()),
             Verdict::HoldName(reason) | Verdict::HoldIngestor(reason) => {
-                Tenant::Unknown(Trouble::from_failure(reason, Scope::Ingestor, &failure))
+                NamespaceCheck::Unknown(Trouble::from_failure(reason, Scope::Ingestor, &failure))
             }
             Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew | Verdict::AskPlain => {
                 let message = failure.to_string();
-                Tenant::Unknown(Trouble::for_ingestor(HoldReason::Unexpected, message))
+                NamespaceCheck::Unknown(Trouble::for_ingestor(HoldReason::Unexpected, message))
             }
         },
     }
@@ -51,12 +51,15 @@ pub(super) async fn write(shared: &Shared, writer: &Writer, batch: &Batch) -> Wr
     let Some(first) = batch.items.first() else {
         return Written::default();
     };
-    match check_tenant(shared, &first.home).await {
-        Tenant::Same => match shared.storage.hold_for(&first.home.namespace) {
+    match check_namespace(shared, &first.home).await {
+        NamespaceCheck::Unchanged => match shared.storage.hold_if_over_share(&first.home.namespace)
+        {
             Some(trouble) => Written::not_written(trouble),
             None => writer.write(batch).await,
         },
-        Tenant::Dead(reason, message) => Written::dead_letters(&batch.items, reason, &message),
-        Tenant::Unknown(trouble) => Written::not_written(trouble),
+        NamespaceCheck::Gone(reason, message) => {
+            Written::dead_letters(&batch.items, reason, &message)
+        }
+        NamespaceCheck::Unknown(trouble) => Written::not_written(trouble),
     }
 }

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Parked, Phase, Queue};
+use super::{IngestorQueue, Parked, Phase};
 use pacing::pace::Permission;
 
 /// How many bytes of events a task may keep in memory during a long wait, if it has skipped later ones after failed
@@ -17,10 +17,10 @@ const LONG_WAIT: Duration = Duration::from_millis(1_500);
 /// As `LONG_WAIT`, but after failed writes: before longer waits, events leave memory and are read again later.
 const LONG_HELD_WAIT: Duration = Duration::from_millis(250);
 
-impl Queue {
+impl IngestorQueue {
     /// Handles a wake-up: there are new events, or the Ingestor's writes have recovered in another journal's queue. A
     /// recovery ends all delays. A queue that is parked for a time resumes if it may write now.
-    pub(super) fn on_more_events(&mut self) {
+    pub(super) fn on_wake_up(&mut self) {
         self.is_caught_up = false;
         let now = self.shared.clock.instant();
         let ledger = self.account.lock();
@@ -39,8 +39,8 @@ impl Queue {
     pub(super) fn close_when_due(&mut self, now: Instant) {
         if matches!(self.phase, Phase::Flushing(until) if until <= now) {
             self.phase = Phase::Closing;
-            self.acquiring = None;
-            self.permit = None;
+            self.permit_request = None;
+            self.write_permit = None;
         }
     }
 
@@ -59,25 +59,25 @@ impl Queue {
     /// Returns whether this queue's task may end: no events are left, or it is draining and can do no more. An idle
     /// queue also unregisters itself here, and the last one of a deleted Ingestor removes its account.
     pub(super) fn may_end(&mut self) -> bool {
-        if self.is_draining() && !self.shared.is_gate_open() {
+        if self.is_draining() && !self.shared.is_write_gate_open() {
             // No write or commit may begin, so only those in flight are awaited.
             return self.writing.is_empty() && self.committing.is_none();
         }
-        if self.is_busy() || self.acquiring.is_some() {
+        if self.is_busy() || self.permit_request.is_some() {
             return false;
         }
         if self.is_draining() {
             let now = self.shared.clock.instant();
             let can_write = self.phase != Phase::Closing
                 && self.window.has_ready(now)
-                && self.paced_until.is_none();
+                && self.throttled_until.is_none();
             return !can_write || self.account.lock().pace.is_paused();
         }
         let is_done = self.window.is_empty() && self.is_caught_up && self.parked.is_none();
         if !is_done {
             return false;
         }
-        let slots = &self.shared.slots;
+        let slots = &self.shared.running_queues;
         if slots.leave_if_idle(&self.uid, self.claimed.log.id) {
             if !slots.is_running(&self.uid) && self.shared.ingestors.get(&self.uid).is_none() {
                 self.shared.accounts.close(&self.uid);
@@ -100,7 +100,12 @@ impl Queue {
             Phase::Running | Phase::Closing => None,
         };
         let lane_wakes_at = self.window.next_wake();
-        let times = [lane_wakes_at, self.paced_until, self.retry_at, closes_at];
+        let times = [
+            lane_wakes_at,
+            self.throttled_until,
+            self.retry_at,
+            closes_at,
+        ];
         times.into_iter().flatten().min()
     }
 
@@ -112,7 +117,7 @@ impl Queue {
         }
         let ledger = self.account.lock();
         self.window
-            .pass_over(|name| ledger.holds.attempts(name) > 0);
+            .skip_held_events(|name| ledger.holds.failure_count(name) > 0);
         drop(ledger);
         if self.window.bytes() > MAX_KEPT_BYTES {
             return false;
@@ -134,22 +139,22 @@ impl Queue {
         }
         let (is_paused, is_held) = {
             let ledger = self.account.lock();
-            (ledger.pace.is_paused(), !ledger.holds.is_free())
+            (ledger.pace.is_paused(), !ledger.holds.is_empty())
         };
-        let can_write = self.window.has_ready(now) && self.paced_until.is_none();
+        let can_write = self.window.has_ready(now) && self.throttled_until.is_none();
         let long_wait = if is_held { LONG_HELD_WAIT } else { LONG_WAIT };
         let wake_at = self.next_wake();
         let is_long_wait = wake_at.is_some_and(|at| at > now + long_wait);
         // A small window with skipped events is kept, to avoid reading them all again, unless memory is short.
         let is_memory_short = self.claimed.log.memory_budget.available_permits() == 0;
         let is_small = self.window.bytes() <= MAX_KEPT_BYTES;
-        let keeps_records = self.window.passed_over() > 0 && is_small && !is_memory_short;
+        let keeps_records = self.window.skipped_count() > 0 && is_small && !is_memory_short;
         if is_paused || (!can_write && is_long_wait && !keeps_records) {
             self.window.clear();
             self.memory = None;
             self.unbudgeted_permit = None;
-            self.acquiring = None;
-            self.permit = None;
+            self.permit_request = None;
+            self.write_permit = None;
             self.cursor = None;
             self.is_caught_up = false;
             let until = wake_at.filter(|_| !is_paused);

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Instant};
 use futures::FutureExt as _;
 use tracing::{info, warn};
 
-use super::{BATCH_ITEMS, COALESCE_FOR, MAX_WRITES, Phase, Queue, is_full, tenant};
+use super::{BATCH_ITEMS, COALESCE_FOR, IngestorQueue, MAX_WRITES, Phase, is_half_full, tenant};
 use crate::{
     queue::{Batch, Work},
     writer::{Scope, Trouble, Written},
@@ -13,17 +13,17 @@ use crate::{
 use base::Position;
 use pacing::{account::Account, hold::Failed, pace::Permission};
 
-impl Queue {
+impl IngestorQueue {
     /// Starts as many writes as are allowed now. Each needs a permit of the limiter; without one, this requests it and
     /// returns. While all writes of the Ingestor are held after failures, the permit is for a trial write (probe).
     pub(super) fn start_writes(&mut self, now: Instant) {
-        self.paced_until = None;
+        self.throttled_until = None;
         let account = Arc::clone(&self.account);
         while self.may_write(now, &account) {
-            let Some(permit) = self.permit.take() else {
-                if self.acquiring.is_none() {
+            let Some(permit) = self.write_permit.take() else {
+                if self.permit_request.is_none() {
                     let limiter = Arc::clone(&self.shared.limiter);
-                    self.acquiring = Some(if account.lock().holds.holds_all() {
+                    self.permit_request = Some(if account.lock().holds.holds_all() {
                         limiter.probe().boxed()
                     } else {
                         limiter.acquire().boxed()
@@ -33,13 +33,13 @@ impl Queue {
             };
             let mut ledger = account.lock();
             let holds = &ledger.holds;
-            let failures = |name: &str| holds.attempts(name);
-            let Some(batch) = self.window.take(now, BATCH_ITEMS, failures) else {
+            let failures = |name: &str| holds.failure_count(name);
+            let Some(batch) = self.window.take_batch(now, BATCH_ITEMS, failures) else {
                 return;
             };
-            if let Some(until) = holds.wait(now, &batch.name) {
+            if let Some(until) = holds.held_until(now, &batch.name) {
                 self.window.put_back(batch, until);
-                self.permit = Some(permit);
+                self.write_permit = Some(permit);
                 continue;
             }
             ledger.pace.spend(now);
@@ -48,7 +48,7 @@ impl Queue {
             let write = async move {
                 let writer = if permit.is_probe() {
                     // A failed probe says nothing new about the API server, so it must not lower the concurrency limit.
-                    &shared.writer.probing()
+                    &shared.writer.for_trial_writes()
                 } else {
                     &shared.writer
                 };
@@ -58,7 +58,7 @@ impl Queue {
             };
             self.writing.push(write.boxed());
         }
-        self.permit = None;
+        self.write_permit = None;
     }
 
     /// Returns whether a write may begin now: an Observation is ready, the write gate is open, and the holds,
@@ -74,7 +74,7 @@ impl Queue {
         // `has_ready` must come first: it clears expired delays, which would otherwise wake this queue in a loop.
         let is_blocked = !self.window.has_ready(now)
             || self.phase == Phase::Closing
-            || !self.shared.is_gate_open()
+            || !self.shared.is_write_gate_open()
             || self.writing.len() >= ledger.holds.width(MAX_WRITES)
             || self.parked.is_some()
             || !self.shared.limiter.has_room_for(in_flight);
@@ -84,7 +84,7 @@ impl Queue {
         match ledger.pace.check(now) {
             Permission::Now => true,
             Permission::At(at) => {
-                self.paced_until = Some(at);
+                self.throttled_until = Some(at);
                 false
             }
             Permission::Paused => false,
@@ -97,11 +97,11 @@ impl Queue {
         let now = self.shared.clock.instant();
         let is_aggregate = batch.items.first().is_some_and(Work::is_aggregate);
         if written.singly {
-            self.window.singly(&batch.name);
+            self.window.write_one_by_one(&batch.name);
         }
         let has_progress = !written.ends.is_empty();
         if has_progress {
-            self.on_name_written(&batch.name);
+            self.on_write_succeeded(&batch.name);
         }
         if let Some(trouble) = &written.trouble {
             self.hold_writes(&batch.name, trouble);
@@ -109,12 +109,12 @@ impl Queue {
         let has_full_batch = self.window.waiting(&batch.name) >= BATCH_ITEMS;
         let coalesce = is_aggregate && has_progress && !self.is_draining() && !has_full_batch;
         let until = coalesce.then(|| now + COALESCE_FOR);
-        self.window.finished(batch, written.ends, until);
+        self.window.finish_batch(batch, written.ends, until);
     }
 
     /// Clears the holds (backoffs) of an Observation and its Ingestor after a successful write. If events for that
     /// Observation were skipped meanwhile, rewinds the cursor to fetch them again.
-    fn on_name_written(&mut self, name: &str) {
+    fn on_write_succeeded(&mut self, name: &str) {
         let mut ledger = self.account.lock();
         let has_recovered = ledger.holds.succeeded(name);
         ledger.freed += u64::from(has_recovered);
@@ -123,9 +123,9 @@ impl Queue {
             info!(ingestor = %self.uid, "writes continue");
             self.window.wake_all();
             let log = self.claimed.log.id;
-            self.shared.slots.wake_others(&self.uid, log);
+            self.shared.running_queues.wake_others(&self.uid, log);
         }
-        if let Some(first_skipped) = self.window.let_in(name) {
+        if let Some(first_skipped) = self.window.resume_skipped(name) {
             // A fetch in flight began after the skipped events, so it is dropped.
             self.fetching = None;
             self.cursor = first_skipped.0.checked_sub(1).map(Position);
@@ -135,7 +135,7 @@ impl Queue {
 
     /// Ends the delay of aggregates that wait to collect more items, once their batch or the window is full.
     pub(super) fn wake_gathered(&mut self) {
-        let is_window_full = is_full(&self.window);
+        let is_window_full = is_half_full(&self.window);
         self.window
             .wake_gathered(|waiting| is_window_full || waiting >= BATCH_ITEMS);
     }
@@ -155,7 +155,7 @@ impl Queue {
             Scope::Ingestor => ledger.holds.ingestor_failed(now, failed, jitter),
         };
         if let Some(hold) = new_hold {
-            self.shared.metrics.holding(hold.reason);
+            self.shared.metrics.count_hold(hold.reason);
             warn!(
                 ingestor = %self.uid, reason = hold.reason.as_str(), message = %hold.message,
                 "writes are held and will be tried again"

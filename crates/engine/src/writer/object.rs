@@ -20,7 +20,7 @@ use decide::{
 };
 
 /// Returns the Observation to create for an event, or for one part of a split event, with this spec.
-pub(super) fn to_create(work: &Work, spec: ObservationSpec) -> Bytes {
+pub(super) fn creation_body(work: &Work, spec: ObservationSpec) -> Bytes {
     let item = &work.item;
     let mut object = Observation::new(&item.name, spec);
     object.metadata.namespace = Some(work.home.namespace.to_string());
@@ -31,13 +31,13 @@ pub(super) fn to_create(work: &Work, spec: ObservationSpec) -> Bytes {
 
 /// Returns the item under a new event id and Observation name, for an id that was used with another payload. Returns
 /// `None` if the sender has chosen or signed the id: reusing it is then the sender's mistake.
-pub(super) fn with_own_id(work: &Work) -> Option<Work> {
+pub(super) fn with_unique_id(work: &Work) -> Option<Work> {
     let item = &work.item;
     let event_id = item.annotations.get(EVENT_ID)?;
-    if !names::is_given(event_id) {
+    if !names::is_unsigned_provider_id(event_id) {
         return None;
     }
-    let event_id = names::apart(event_id, &work.payload.0);
+    let event_id = names::with_payload_suffix(event_id, &work.payload.0);
     let ingestor = naming_identity(item)?;
     let mut renamed = Item {
         name: names::event(&ingestor, &event_id, item.index),
@@ -75,7 +75,7 @@ fn naming_identity(item: &Item) -> Option<Identity> {
 }
 
 /// Adds `items` to an aggregated Observation's count, and returns the object as JSON for an update.
-pub(super) fn with_sum<'a>(
+pub(super) fn aggregate_update_body<'a>(
     mut object: Observation,
     items: impl Iterator<Item = (ItemId, &'a ObservationSpec)>,
 ) -> Bytes {
@@ -87,7 +87,7 @@ pub(super) fn with_sum<'a>(
 
 /// Returns the name and JSON of a harmless Observation, for a dry run after that of `work` was refused. It has the same
 /// namespace and labels, and ordinary values. If it is refused too, the event isn't the cause.
-pub(super) fn plain_probe(work: &Work) -> (String, Bytes) {
+pub(super) fn dry_run_observation(work: &Work) -> (String, Bytes) {
     let epoch_time = Time(Timestamp::UNIX_EPOCH);
     let spec = ObservationSpec {
         source: "plain".to_owned(),
@@ -114,7 +114,7 @@ pub(super) fn plain_probe(work: &Work) -> (String, Bytes) {
         }],
         ttl_seconds_after_creation: Some(3_600),
     };
-    let name = plain_name(&work.item.name);
+    let name = dry_run_name(&work.item.name);
     let mut object = Observation::new(&name, spec);
     object.metadata.namespace = Some(work.home.namespace.to_string());
     object.metadata.labels = Some(work.item.labels.clone());
@@ -127,7 +127,7 @@ pub(super) fn plain_probe(work: &Work) -> (String, Bytes) {
 
 /// Returns a name for the minimal Observation that is sent as a test. No real one has this name, since real names
 /// end in twenty characters of a hash. It isn't longer than a name may be.
-fn plain_name(name: &str) -> String {
+fn dry_run_name(name: &str) -> String {
     let end = name.floor_char_boundary(200);
     let start = name.get(..end).unwrap_or_default();
     format!("{start}-plain")

@@ -8,7 +8,7 @@ use api::annotations::RECEIVED_AT;
 use controllers::conditions::parse_time;
 use ops::kube::failure::{Failure, Verb};
 
-use super::{Writer, object, outcome_against};
+use super::{Writer, item_outcome, object};
 use crate::{
     queue::{ItemEnd, Work},
     verdict::{Verdict, verdict},
@@ -24,9 +24,9 @@ impl Writer {
     /// Otherwise the event is a duplicate.
     pub(super) async fn write_transition(&self, event: &Work) -> Result<ItemEnd, Failure> {
         let mut work = event.clone();
-        let mut is_transition = true;
+        let mut changes_state = true;
         for _ in 0..MAX_TRANSITIONS {
-            if is_transition {
+            if changes_state {
                 match self.create(&work, work.item.spec.clone()).await {
                     // The name is taken.
                     Err(failure) if verdict(&failure) == Verdict::Look => {}
@@ -37,19 +37,19 @@ impl Writer {
             let read = self.observations.look(namespace, name);
             let stored = match self.call(Verb::Get, read).await {
                 // The chain ends here, in the state that the event reports.
-                Err(failure) if !is_transition && verdict(&failure) == Verdict::BeginAnew => break,
+                Err(failure) if !changes_state && verdict(&failure) == Verdict::BeginAnew => break,
                 read => read?,
             };
             let annotations = &stored.metadata.annotations;
-            if outcome_against(&work, annotations) == ItemEnd::Observed {
+            if item_outcome(&work, annotations) == ItemEnd::Observed {
                 return Ok(ItemEnd::Observed);
             }
-            is_transition = stored.spec.ended != work.item.spec.ended;
+            changes_state = stored.spec.ended != work.item.spec.ended;
             let received_at = annotations.get(RECEIVED_AT);
             let received_at = received_at.and_then(|at| parse_time(at));
-            let is_older = received_at.is_some_and(|at| at < work.accepted_at);
+            let is_stored_older = received_at.is_some_and(|at| at < work.accepted_at);
             // A late event from another gateway must not undo a newer transition.
-            if is_transition && !is_older {
+            if changes_state && !is_stored_older {
                 break;
             }
             let Some(next) = object::with_next_name(&work, &stored.metadata.uid) else {

@@ -1,20 +1,20 @@
 //! Reads a list of objects page by page. Where deletions count, a sweep compares it with an earlier list: objects
 //! that are only there were deleted.
 
-use super::{API_BACKOFF, Feed, MOST_BYTES, MOST_OBJECTS, Step};
+use super::{API_BACKOFF, Feed, MAX_BATCH_BYTES, MAX_BATCH_OBJECTS, Step};
 use crate::{Ask, List, Missed, Now, Object, Page, WatchPosition, backoff, sweep::Sweep};
 
 impl Feed {
     /// Discards the sweep, which is the search for deleted objects by comparing an earlier list with the current one.
     pub(super) fn reset_sweep(&mut self) {
-        (self.sweep, self.swept_version, self.after_sweep) = (None, None, None);
+        (self.sweep, self.swept_version, self.position_after_sweep) = (None, None, None);
     }
 
     /// Returns the request for the next page of a list. If deletions count, a relist starts a sweep: it also pages
     /// through the list as of the last synced `resourceVersion`, to find the objects that were deleted since.
     pub(super) fn next_page_request(&mut self, list: &List) -> Ask {
         let limit = self.page_limit;
-        if self.following.deletions
+        if self.settings.deletions
             && list.token.is_none()
             && self.sweep.is_none()
             && let Some(synced_version) = list.above
@@ -39,11 +39,11 @@ impl Feed {
 
     /// Processes a page of the current list: buffers the objects that the journal lacks, and advances the position.
     /// While a sweep (the comparison with an earlier list that finds deletions) runs, the position isn't committed.
-    pub fn on_page(&mut self, now: Now, page: Page, bytes: usize) {
+    pub fn on_page(&mut self, now: Now, page: Page, response_bytes: usize) {
         let Some(WatchPosition::Within(list)) = self.position.take() else {
             return;
         };
-        self.adapt_page_size(&page, bytes);
+        self.on_page_received(&page, response_bytes);
         if list.token.is_none() {
             self.is_gap_recorded = false;
         }
@@ -75,7 +75,7 @@ impl Feed {
             (None, true) => self.advance_to(now, WatchPosition::After(list_version)),
             (None, false) => self.advance_to(now, next_page),
             (Some(_), _) => {
-                self.after_sweep = is_last.then_some(WatchPosition::After(list_version));
+                self.position_after_sweep = is_last.then_some(WatchPosition::After(list_version));
                 self.position = Some(next_page);
             }
         }
@@ -83,8 +83,8 @@ impl Feed {
 
     /// Processes a page of the list as of an earlier `resourceVersion`. The sweep compares it with the current list,
     /// to find deleted objects.
-    pub fn on_earlier_page(&mut self, now: Now, page: Page, bytes: usize) {
-        self.adapt_page_size(&page, bytes);
+    pub fn on_earlier_page(&mut self, now: Now, page: Page, response_bytes: usize) {
+        self.on_page_received(&page, response_bytes);
         if let Some(sweep) = &mut self.sweep {
             let deleted = sweep.add_earlier_page(page);
             self.buffer_deletions(deleted);
@@ -124,12 +124,12 @@ impl Feed {
     }
 
     /// Records that a page has arrived: clears the API errors, and sizes the next page by this page's objects.
-    fn adapt_page_size(&mut self, page: &Page, bytes: usize) {
+    fn on_page_received(&mut self, page: &Page, response_bytes: usize) {
         (self.api_failures, self.api_trouble) = (0, None);
         self.step = Step::Continue;
         if !page.objects.is_empty() {
-            let object_bytes = (bytes / page.objects.len()).max(1);
-            self.page_limit = (MOST_BYTES / object_bytes).clamp(1, MOST_OBJECTS);
+            let object_bytes = (response_bytes / page.objects.len()).max(1);
+            self.page_limit = (MAX_BATCH_BYTES / object_bytes).clamp(1, MAX_BATCH_OBJECTS);
         }
     }
 
@@ -149,7 +149,7 @@ impl Feed {
         };
         self.swept_version = Some(sweep.version);
         let inherited = self.inherited_position.as_ref();
-        if inherited.is_some_and(|position| position.newest() == sweep.version) {
+        if inherited.is_some_and(|position| position.newest_version() == sweep.version) {
             self.record_gap(now, Missed::Deletions);
         }
     }
@@ -157,7 +157,7 @@ impl Feed {
     /// Switches from listing to watching, once the last page is read and the search for deleted objects is over.
     fn finish_list_if_done(&mut self, now: Now) {
         if self.sweep.is_none()
-            && let Some(position) = self.after_sweep.take()
+            && let Some(position) = self.position_after_sweep.take()
         {
             self.advance_to(now, position);
         }

@@ -63,7 +63,7 @@ impl Bench {
 
     fn with_deletions(progress: Progress) -> Self {
         let mut bench = Self::new(Initial::Skip, progress);
-        bench.feed.following.deletions = true;
+        bench.feed.settings.deletions = true;
         bench
     }
 
@@ -108,7 +108,7 @@ impl Bench {
     fn open_watch(&mut self, from: Version) {
         self.begin_watch(from);
         self.feed.on_tick(self.clock.instant() + GRANTED_AFTER);
-        assert_eq!(self.feed.standing(), FeedState::Follows);
+        assert_eq!(self.feed.state(), FeedState::Follows);
     }
 
     fn end_watch_after(&mut self, duration: Duration) {
@@ -167,12 +167,12 @@ impl Bench {
 #[test]
 fn initial_skip_watches_from_now() {
     let mut bench = Bench::new(Initial::Skip, Progress::default());
-    assert_eq!(bench.feed.standing(), FeedState::Begins);
+    assert_eq!(bench.feed.state(), FeedState::Begins);
     bench.answer_version(40);
     assert_eq!(bench.position(), Some(&WatchPosition::After(40)));
     bench.open_watch(40);
-    bench.receive(WatchEvent::Put(object("a", 41)));
-    bench.receive(WatchEvent::Put(object("b", 43)));
+    bench.receive(WatchEvent::Modified(object("a", 41)));
+    bench.receive(WatchEvent::Modified(object("b", 43)));
     assert_eq!(bench.position(), Some(&WatchPosition::After(40)));
     assert_eq!(bench.append_batch(), ["a/41", "b/43"]);
     assert_eq!(bench.position(), Some(&WatchPosition::After(43)));
@@ -232,7 +232,7 @@ fn oversized_page_is_retried_smaller() {
         bench.fail(Failure::TooLong);
     }
     assert_eq!(limits, [16, 4, 1]);
-    let FeedState::Stands(Trouble::Refused(why)) = bench.feed.standing() else {
+    let FeedState::Stands(Trouble::Refused(why)) = bench.feed.state() else {
         panic!("{:?}", bench.feed)
     };
     assert!(why.contains("more than 16777216 bytes"), "{why}");
@@ -273,9 +273,9 @@ fn restored_server_is_noticed() {
 fn only_untimely_watch_end_is_a_failure() {
     let mut bench = Bench::watching(40);
     bench.receive(WatchEvent::Bookmark(44));
-    bench.end_watch_after(WATCH);
+    bench.end_watch_after(WATCH_TIMEOUT);
     bench.open_watch(44);
-    bench.end_watch_after(WATCH / 2);
+    bench.end_watch_after(WATCH_TIMEOUT / 2);
     assert!(!bench.feed.needs_open_request());
     bench.skip_wait();
     bench.answer_version(44);
@@ -287,7 +287,7 @@ fn quiet_watch_advances_without_bookmarks() {
     for (current, from) in [(50, 40), (60, 50), (70, 60)] {
         bench.answer_version(current);
         bench.open_watch(from);
-        bench.end_watch_after(WATCH);
+        bench.end_watch_after(WATCH_TIMEOUT);
         assert_eq!(bench.position(), Some(&WatchPosition::After(current)));
     }
     assert_eq!(bench.feed.progress().gaps, 0);
@@ -300,7 +300,7 @@ fn watch_that_ends_at_once_relists() {
     let mut waits = Vec::new();
     for version in [40, 91, 92, 93] {
         bench.begin_watch(version);
-        assert_eq!(bench.feed.standing(), FeedState::CatchesUp);
+        assert_eq!(bench.feed.state(), FeedState::CatchesUp);
         bench.end_watch_after(Duration::ZERO);
         if bench.feed.next_wakeup().is_some() {
             waits.push(bench.skip_wait());
@@ -331,7 +331,7 @@ fn lasting_outage_backs_off_and_is_reported() {
     assert!(waits[0] < Duration::from_millis(200), "{waits:?}");
     assert_eq!(waits[7], API_BACKOFF.1.mul_f64(0.875));
     let trouble = Trouble::Lost("refused".to_owned());
-    assert_eq!(bench.feed.standing(), FeedState::Stands(trouble));
+    assert_eq!(bench.feed.state(), FeedState::Stands(trouble));
     bench.answer_version(40);
     bench.open_watch(40);
     let retry_after = Duration::from_secs(9);
@@ -352,7 +352,7 @@ fn a_denial_is_explained_by_what_the_server_serves() {
         bench.fail(Failure::Denied { missing: "list" });
         assert_eq!(bench.next_request(), Some(Ask::Find));
         bench.feed.on_discovery(bench.now(), found);
-        assert_eq!(bench.feed.standing(), FeedState::Stands(trouble));
+        assert_eq!(bench.feed.state(), FeedState::Stands(trouble));
         assert!(bench.skip_wait() <= Duration::from_secs(20));
         bench.answer_version(5);
         bench.open_watch(5);
@@ -367,11 +367,11 @@ fn refusing_journal_closes_the_watch() {
         bench.answer_version(50);
         bench.begin_watch(40);
         // Once is no reason to tell; and then it is told until something is taken.
-        let is_stalled = bench.feed.standing() == FeedState::Stands(full.clone());
+        let is_stalled = bench.feed.state() == FeedState::Stands(full.clone());
         assert_eq!(is_stalled, round > 1);
-        bench.receive(WatchEvent::Put(object("a", 41)));
+        bench.receive(WatchEvent::Modified(object("a", 41)));
         assert_eq!(bench.feed.take_batch().unwrap().len(), 1);
-        bench.receive(WatchEvent::Put(object("b", 42)));
+        bench.receive(WatchEvent::Modified(object("b", 42)));
         bench.feed.on_append_failed(bench.now(), full.clone(), 0.5);
         assert!(!bench.feed.needs_open_request());
         assert_eq!(bench.feed.take_batch(), None, "nothing is kept in memory");
@@ -379,15 +379,15 @@ fn refusing_journal_closes_the_watch() {
     }
     bench.answer_version(50);
     bench.begin_watch(40);
-    bench.receive(WatchEvent::Put(object("a", 41)));
+    bench.receive(WatchEvent::Modified(object("a", 41)));
     assert_eq!(bench.append_batch(), ["a/41"]);
-    assert_eq!(bench.feed.standing(), FeedState::Follows);
+    assert_eq!(bench.feed.state(), FeedState::Follows);
 }
 
 #[test]
 fn oversized_object_is_a_gap() {
     let mut bench = Bench::watching(40);
-    bench.receive(WatchEvent::Put(object("a", 41)));
+    bench.receive(WatchEvent::Modified(object("a", 41)));
     bench.feed.take_batch();
     bench.feed.on_appended(bench.now(), 1);
     assert_eq!(bench.missed(), Some(Missed::TooLarge));
@@ -400,13 +400,13 @@ fn read_ahead_is_bounded() {
     let mut read = 0;
     while bench.feed.has_room() {
         read += 1;
-        bench.receive(WatchEvent::Put(object("a", read)));
+        bench.receive(WatchEvent::Modified(object("a", read)));
     }
     assert_eq!(read, 500);
     bench.append_batch();
     let mut large = object("a", 600);
-    large.body = vec![0; MOST_BYTES].into();
-    bench.receive(WatchEvent::Put(large));
+    large.body = vec![0; MAX_BATCH_BYTES].into();
+    bench.receive(WatchEvent::Modified(large));
     assert!(!bench.feed.has_room());
 }
 
@@ -415,7 +415,7 @@ fn deletions_survive_an_expired_version() {
     let mut bench = Bench::with_deletions(Progress::default());
     bench.answer_version(40);
     bench.open_watch(40);
-    bench.receive(WatchEvent::Gone(deleted(object("a", 41))));
+    bench.receive(WatchEvent::Deleted(deleted(object("a", 41))));
     assert_eq!(bench.append_batch(), ["a/deleted"]);
     bench.fail(EXPIRED);
     let earlier = page(vec![object("b", 3), object("c", 4)], 41, Some("p"));
@@ -481,7 +481,7 @@ fn deletion_gap_outranks_replaced_versions() {
     assert_eq!(bench.feed.progress().gaps, 1);
     // Another time is another gap.
     bench.open_watch(91);
-    bench.clock.advance(WATCH / 2);
+    bench.clock.advance(WATCH_TIMEOUT / 2);
     bench.receive(WatchEvent::Bookmark(95));
     bench.fail(EXPIRED);
     bench.answer_earlier_page(95, None, Some(page(Vec::new(), 95, None)));

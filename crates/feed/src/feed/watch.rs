@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Feed, Step, WATCH};
+use super::{Feed, Step, WATCH_TIMEOUT};
 use crate::{Failure, Now, Version, WatchEvent, WatchPosition};
 
 /// How much earlier or later than requested a watch may end and still count as normal. Any other end counts as a
 /// lost connection, since the next one may lead to another API server.
-const TOLERANCE: Duration = Duration::from_secs(5);
+const TIMEOUT_TOLERANCE: Duration = Duration::from_secs(5);
 
 /// Time after which a watch counts as accepted by the API server although nothing has changed: a refusal comes
 /// sooner. A watch that has sent a line counts at once.
@@ -24,7 +24,9 @@ impl Feed {
     /// Returns the version after which a watch has to continue.
     #[must_use]
     pub fn resume_version(&self) -> Version {
-        self.position.as_ref().map_or(0, WatchPosition::newest)
+        self.position
+            .as_ref()
+            .map_or(0, WatchPosition::newest_version)
     }
 
     /// Treats a quiet watch as accepted by the API server once it has stayed open for `GRANTED_AFTER`.
@@ -39,14 +41,14 @@ impl Feed {
     /// Processes a change from the watch. An error ends the watch.
     pub fn on_watch_event(&mut self, now: Now, event: WatchEvent, jitter: f64) {
         match event {
-            WatchEvent::Added(object) | WatchEvent::Put(object) => {
+            WatchEvent::Added(object) | WatchEvent::Modified(object) => {
                 let version = object.version;
                 self.buffer_object(object);
                 self.advance_watch(now, version);
             }
-            WatchEvent::Gone(object) => {
+            WatchEvent::Deleted(object) => {
                 let version = object.version;
-                if self.following.deletions {
+                if self.settings.deletions {
                     self.buffer_object(object);
                 }
                 self.advance_watch(now, version);
@@ -77,7 +79,7 @@ impl Feed {
         let duration = now.instant.saturating_duration_since(opened_at);
         if !has_events && duration < GRANTED_AFTER {
             self.on_failure(now, Failure::Forgotten { token: None }, jitter);
-        } else if duration.abs_diff(WATCH) <= TOLERANCE {
+        } else if duration.abs_diff(WATCH_TIMEOUT) <= TIMEOUT_TOLERANCE {
             self.api_failures = 0;
             self.step = Step::Continue;
             if !has_events {

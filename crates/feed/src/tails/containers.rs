@@ -3,8 +3,8 @@
 use base::Millis;
 
 use super::{
-    Container, ContainerLog, Last, Lines, MAX_ENDED, MAX_FOLLOWED, MAX_KNOWN, Missed, Now,
-    REPORT_OVERFLOW_EVERY, Step, Tail, Tails,
+    Container, ContainerLog, LineCursor, MAX_ENDED, MAX_FOLLOWED, MAX_KNOWN, Missed, Now,
+    REPORT_OVERFLOW_EVERY, Step, Tail, Tails, TailsProgress,
 };
 use crate::Gap;
 
@@ -14,7 +14,7 @@ impl Tail {
     fn new(
         pod: Box<str>,
         status: ContainerLog,
-        mut last_stored: Option<Last>,
+        mut last_stored: Option<LineCursor>,
         completed_run: Option<u32>,
     ) -> Self {
         // A line may have been stored under an outdated restart count. Its timestamp shows to which run it belongs.
@@ -93,11 +93,11 @@ impl Tails {
             return;
         }
         // The map is sorted by Pod UID, so the empty name is the lower bound of this Pod's containers.
-        let first = Container {
+        let lower_bound = Container {
             pod: uid.into(),
             name: "".into(),
         };
-        let tails = self.tails.range_mut(first..);
+        let tails = self.tails.range_mut(lower_bound..);
         let mut finished = Vec::new();
         for (container, tail) in tails.take_while(|(container, _)| *container.pod == *uid) {
             tail.is_deleted |= is_deleted;
@@ -131,14 +131,14 @@ impl Tails {
             (tail.status, tail.is_deleted, tail.is_listed) = (status, is_deleted, true);
             self.unfollow_if_finished(&container);
         } else if !is_deleted && self.tails.len() < MAX_KNOWN {
-            let stored = self.progress.last.get(&container).copied();
-            let ended = self.progress.ended.get(&container).copied();
-            let tail = Tail::new(pod.into(), status, stored, ended);
+            let last_stored = self.progress.last.get(&container).copied();
+            let completed_run = self.progress.ended.get(&container).copied();
+            let tail = Tail::new(pod.into(), status, last_stored, completed_run);
             self.tails.insert(container, tail);
         }
     }
 
-    /// Begins to list the Pods anew. Those that don't appear again until [`Tails::pod_list_complete`] were deleted.
+    /// Begins to list the Pods anew. Those that don't appear again until [`Tails::finish_pod_list`] were deleted.
     pub fn relist_pods(&mut self) {
         self.is_pod_list_complete = false;
         for tail in self.tails.values_mut() {
@@ -148,12 +148,12 @@ impl Tails {
 
     /// Records that all Pods are listed, and drops the containers of Pods that weren't in the list. A stored cursor
     /// without a container is recorded as a gap: its Pod was deleted, and the lines after the cursor are lost.
-    pub fn pod_list_complete(&mut self, now: Now) {
+    pub fn finish_pod_list(&mut self, now: Now) {
         if std::mem::replace(&mut self.is_pod_list_complete, true) {
             return;
         }
-        let last = self.progress.last.iter();
-        let lost_since = last.filter(|(container, _)| !self.tails.contains_key(*container));
+        let cursors = self.progress.last.iter();
+        let lost_since = cursors.filter(|(container, _)| !self.tails.contains_key(*container));
         let lost_since = lost_since.map(|(_, last)| last.mark.millis()).min();
         self.prune_progress();
         if let Some(lost_since) = lost_since {
@@ -168,7 +168,7 @@ impl Tails {
     /// Removes deleted containers from the stored progress, once the list of Pods is complete.
     pub(super) fn prune_progress(&mut self) {
         if self.is_pod_list_complete {
-            let Lines { last, ended, .. } = &mut self.progress;
+            let TailsProgress { last, ended, .. } = &mut self.progress;
             last.retain(|container, _| self.tails.contains_key(container));
             ended.retain(|container, _| self.tails.contains_key(container));
         }
@@ -176,8 +176,8 @@ impl Tails {
 
     /// Forgets the containers of deleted Pods. One whose log is still being read is forgotten when the log ends.
     pub(super) fn drop_deleted_pods(&mut self, now: Now) {
-        let is_due = |tail: &Tail| tail.is_deleted && !matches!(tail.step, Step::Reading(_));
-        let deleted = self.tails.iter().filter(|(_, tail)| is_due(tail));
+        let can_drop = |tail: &Tail| tail.is_deleted && !matches!(tail.step, Step::Reading(_));
+        let deleted = self.tails.iter().filter(|(_, tail)| can_drop(tail));
         let deleted: Vec<Container> = deleted.map(|(container, _)| container.clone()).collect();
         for container in deleted {
             self.drop_if_deleted(now, &container);
@@ -192,12 +192,12 @@ impl Tails {
         // For containers that aren't followed, `Missed::Containers` was reported already.
         let has_slot = tail.is_followed || self.overflow_since.is_none();
         if has_slot && !tail.is_fully_read() {
-            let unread = tail.next_run_to_read().unwrap_or(tail.status.restarts);
-            let since = tail.gap_start(unread, self.progress.since);
+            let unread_run = tail.next_run_to_read().unwrap_or(tail.status.restarts);
+            let since = tail.gap_start(unread_run, self.progress.since);
             self.record_gap(now, Missed::Lines, since);
         }
         self.tails.remove(container);
-        self.clear_unstored(container);
+        self.cancel_reread(container);
         self.prune_progress();
     }
 
@@ -209,7 +209,7 @@ impl Tails {
             return;
         };
         let restarts = tail.status.restarts;
-        let mark = |last: Option<Last>| last.map(|last| last.mark);
+        let mark = |last: Option<LineCursor>| last.map(|last| last.mark);
         let is_stored = mark(tail.last_read) == mark(tail.last_stored);
         let is_finished =
             tail.status.is_finished && tail.completed_run == Some(restarts) && is_stored;
@@ -241,8 +241,8 @@ impl Tails {
     pub(super) fn next_container(&mut self, now: Now) -> Option<(Container, u32)> {
         let followed = self.tails.values().filter(|tail| tail.is_followed).count();
         // Until the list of Pods is complete, containers that haven't appeared yet keep their slots.
-        let last = self.progress.last.keys();
-        let unseen = last.filter(|container| !self.tails.contains_key(*container));
+        let stored_containers = self.progress.last.keys();
+        let unseen = stored_containers.filter(|container| !self.tails.contains_key(*container));
         let mut free_slots = MAX_FOLLOWED.saturating_sub(followed + unseen.count());
         let mut overflows = false;
         let mut next = None;

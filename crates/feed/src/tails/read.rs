@@ -5,13 +5,14 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use super::{
-    Container, DENIED_WAIT, ENDED_BACKOFF, FAILING_FROM, FAILURE_BACKOFF, Line, Log, MAX_HELD,
-    MAX_HELD_BYTES, Mark, OpenLog, PROBE_EVERY, REORDER_NANOS, Step, Tail, Tails, Unread,
+    Container, DENIED_WAIT, ENDED_BACKOFF, FAILURE_BACKOFF, Line, LogError, LogRequest,
+    MAX_HELD_BYTES, MAX_HELD_LINES, Mark, OpenLog, PROBE_EVERY, REORDER_NANOS,
+    REPORT_AFTER_FAILURES, Step, Tail, Tails,
 };
 use crate::{Missed, Now, backoff};
 
 /// Shortest and longest wait before a log is read again.
-type Waits = (Duration, Duration);
+type BackoffBounds = (Duration, Duration);
 
 impl Tail {
     fn open_log(&self) -> Option<OpenLog> {
@@ -25,7 +26,7 @@ impl Tail {
 impl Tails {
     /// Returns the request for the next container log that is due, and marks that log as being read. Records a gap if
     /// an earlier run of the container wasn't read to its end.
-    pub fn next_log(&mut self, now: Now) -> Option<Log> {
+    pub fn next_log(&mut self, now: Now) -> Option<LogRequest> {
         let is_scan_due = self.scan_at.is_some_and(|at| at <= now.instant);
         if !(self.needs_scan || is_scan_due) {
             return None;
@@ -42,13 +43,13 @@ impl Tails {
             self.schedule_wakeup();
             return None;
         };
-        let since = self.progress.since.0.saturating_mul(1_000_000);
+        let since_nanos = self.progress.since.0.saturating_mul(1_000_000);
         let tail = self.tails.get_mut(&container)?;
         let gap_start = tail.gap_start(restarts.saturating_sub(1), self.progress.since);
         let gap_start = tail.has_unread_run_before(restarts).then_some(gap_start);
         let skip_until = tail.last_read.filter(|last| last.restarts == restarts);
         let skip_until = skip_until.map(|last| last.mark);
-        let from = skip_until.map_or(since, |mark| mark.nanos);
+        let from_nanos = skip_until.map_or(since_nanos, |mark| mark.nanos);
         let is_current = tail.status.restarts == restarts;
         let follows = is_current && tail.status.is_running;
         tail.held_lines.clear();
@@ -58,13 +59,13 @@ impl Tails {
             skip_until,
             last_received: None,
             ends_with_error: false,
-            read_before: tail.last_read,
+            last_read_at_open: tail.last_read,
         });
-        let log = Log {
+        let log = LogRequest {
             pod: tail.pod.clone(),
             previous: !is_current,
             follow: follows,
-            since: from.div_euclid(1_000_000_000),
+            since: from_nanos.div_euclid(1_000_000_000),
             container,
         };
         if let Some(since) = gap_start {
@@ -76,12 +77,14 @@ impl Tails {
     /// Schedules the next scan for due logs at the earliest end of a backoff, and notes whether a log keeps failing.
     fn schedule_wakeup(&mut self) {
         let followed = self.tails.values().filter(|tail| tail.is_followed);
-        self.is_failing = followed.clone().any(|tail| tail.failures >= FAILING_FROM);
-        let bounds = followed.filter_map(|tail| match tail.step {
+        self.is_failing = followed
+            .clone()
+            .any(|tail| tail.failures >= REPORT_AFTER_FAILURES);
+        let retry_times = followed.filter_map(|tail| match tail.step {
             Step::Waiting(until) if tail.next_run_to_read().is_some() => Some(until),
             Step::Idle | Step::Waiting(_) | Step::Reading(_) => None,
         });
-        (self.needs_scan, self.scan_at) = (false, bounds.min());
+        (self.needs_scan, self.scan_at) = (false, retry_times.min());
     }
 
     /// Records that a log was opened, which shows that the right to read logs is there.
@@ -99,7 +102,7 @@ impl Tails {
     ///
     /// A reopened log repeats lines up to `skip_until`, the last line that was read. Newer lines that arrive before
     /// that one are held back: they are dropped as repeats if it arrives, and buffered if it doesn't come soon.
-    pub fn on_line(&mut self, now: Now, container: &Container, line: &Bytes, is_cut: bool) {
+    pub fn on_line(&mut self, now: Now, container: &Container, line: &Bytes, is_truncated: bool) {
         let parsed = parse_line(line);
         if let Some(tail) = self.tails.get_mut(container)
             && let Step::Reading(log) = &mut tail.step
@@ -110,7 +113,7 @@ impl Tails {
             return;
         };
         self.correct_restart_count(now, container, nanos);
-        let since = self.progress.since.0.saturating_mul(1_000_000);
+        let since_nanos = self.progress.since.0.saturating_mul(1_000_000);
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
@@ -127,10 +130,10 @@ impl Tails {
             restarts: log.restarts,
             mark,
             text,
-            is_cut,
+            is_truncated,
         };
         let Some(resume_mark) = log.skip_until else {
-            if nanos >= since {
+            if nanos >= since_nanos {
                 self.buffer_line(now, line);
             }
             return;
@@ -144,9 +147,12 @@ impl Tails {
         }
         tail.held_lines.push(line);
         // Lines of stdout and stderr may be slightly out of timestamp order, so the awaited line may still come.
-        let is_near = nanos.saturating_sub(resume_mark.nanos) < REORDER_NANOS;
-        let bytes: usize = tail.held_lines.iter().map(|line| line.text.len()).sum();
-        if !is_near || tail.held_lines.len() >= MAX_HELD || bytes >= MAX_HELD_BYTES {
+        let is_in_reorder_window = nanos.saturating_sub(resume_mark.nanos) < REORDER_NANOS;
+        let held_bytes: usize = tail.held_lines.iter().map(|line| line.text.len()).sum();
+        if !is_in_reorder_window
+            || tail.held_lines.len() >= MAX_HELD_LINES
+            || held_bytes >= MAX_HELD_BYTES
+        {
             log.skip_until = None;
             self.release_held_lines(now, container);
         }
@@ -194,10 +200,10 @@ impl Tails {
 
     fn buffer_line(&mut self, now: Now, line: Line) {
         if let Some(tail) = self.tails.get_mut(&line.container) {
-            tail.last_read = Some(line.as_last());
+            tail.last_read = Some(line.cursor());
             tail.is_at_end = false;
         }
-        if line.is_cut {
+        if line.is_truncated {
             self.record_gap(now, Missed::TooLarge, line.mark.millis());
         }
         self.buffer_bytes += line.text.len();
@@ -215,7 +221,7 @@ impl Tails {
             return;
         };
         if log.ends_with_error && !log.follows {
-            self.on_log_failed(now, container, Unread::Nothing, jitter);
+            self.on_log_failed(now, container, LogError::Nothing, jitter);
             return;
         }
         if log.follows {
@@ -236,11 +242,11 @@ impl Tails {
         (tail.step, tail.failures) = (Step::Idle, 0);
         // If a node dies mid-stream, the API server ends the response without an error. So the log counts as
         // complete only if this read has brought no new line.
-        if tail.last_read == log.read_before {
+        if tail.last_read == log.last_read_at_open {
             tail.is_at_end = log.restarts == tail.status.restarts;
             tail.completed_run = Some(log.restarts);
             if self.buffer.is_empty() && self.in_flight.is_none() {
-                self.clear_unstored(container);
+                self.cancel_reread(container);
             }
             self.unfollow_if_finished(container);
         }
@@ -248,7 +254,7 @@ impl Tails {
     }
 
     /// Handles a container's log that can't be read. `jitter` is random, from 0 to 1.
-    pub fn on_log_failed(&mut self, now: Now, container: &Container, why: Unread, jitter: f64) {
+    pub fn on_log_failed(&mut self, now: Now, container: &Container, why: LogError, jitter: f64) {
         self.needs_scan = true;
         let Some(tail) = self.tails.get_mut(container) else {
             return;
@@ -257,15 +263,15 @@ impl Tails {
             return;
         };
         // A missing log is retried at first: its file may be absent briefly, or a new kubelet may not know the Pod yet.
-        let is_permanent = tail.is_deleted || tail.failures >= FAILING_FROM;
+        let is_permanent = tail.is_deleted || tail.failures >= REPORT_AFTER_FAILURES;
         match why {
-            Unread::Denied => self.on_denied(now),
-            Unread::Quiet => {
+            LogError::Denied => self.on_denied(now),
+            LogError::Quiet => {
                 self.is_denied = false;
                 (tail.step, tail.failures) = (Step::Idle, 0);
-                self.clear_unstored(container);
+                self.cancel_reread(container);
             }
-            Unread::Nothing if !log.follows && is_permanent => {
+            LogError::Nothing if !log.follows && is_permanent => {
                 tail.completed_run = Some(log.restarts);
                 (tail.step, tail.failures) = (Step::Idle, 0);
                 // A log that vanishes after it was read to its end, as in every rollout, leaves no gap.
@@ -273,18 +279,18 @@ impl Tails {
                     let since = tail.gap_start(log.restarts, self.progress.since);
                     self.record_gap(now, Missed::Lines, since);
                 }
-                self.clear_unstored(container);
+                self.cancel_reread(container);
                 self.unfollow_if_finished(container);
                 self.drop_if_deleted(now, container);
             }
-            Unread::Nothing | Unread::Lost => {
+            LogError::Nothing | LogError::Lost => {
                 self.back_off(now, container, FAILURE_BACKOFF, jitter);
             }
         }
     }
 
     /// Delays the next read of a container's log by an exponential backoff, or drops the container if its Pod is gone.
-    fn back_off(&mut self, now: Now, container: &Container, bounds: Waits, jitter: f64) {
+    fn back_off(&mut self, now: Now, container: &Container, bounds: BackoffBounds, jitter: f64) {
         if let Some(tail) = self.tails.get_mut(container) {
             tail.failures = tail.failures.saturating_add(1);
             let wait = backoff(tail.failures, bounds, jitter);

@@ -85,9 +85,9 @@ impl Bench {
         let pods: Vec<Object> = names.iter().copied().map(running).collect();
         let mut bench = Self::new(&pods);
         bench.next().unwrap();
-        bench.fail_log(names[0], Unread::Denied);
+        bench.fail_log(names[0], LogError::Denied);
         let forbidden = FeedState::Stands(Trouble::Forbidden("get"));
-        assert_eq!(bench.tails.standing(), forbidden);
+        assert_eq!(bench.tails.state(), forbidden);
         assert_eq!(bench.next(), None);
         bench
     }
@@ -111,14 +111,14 @@ impl Bench {
 
     fn list_pods(&mut self, pods: &[Object]) {
         self.tails.update_pods(self.now(), pods);
-        self.tails.pod_list_complete(self.now());
+        self.tails.finish_pod_list(self.now());
     }
 
     fn update_pod(&mut self, pod: Object) {
         self.tails.update_pods(self.now(), &[pod]);
     }
 
-    fn next(&mut self) -> Option<Log> {
+    fn next(&mut self) -> Option<LogRequest> {
         self.tails.next_log(self.now())
     }
 
@@ -132,7 +132,7 @@ impl Bench {
         self.tails.on_line(now, &container(name), &line, true);
     }
 
-    fn fail_log(&mut self, name: &str, why: Unread) {
+    fn fail_log(&mut self, name: &str, why: LogError) {
         let now = self.now();
         self.tails.on_log_failed(now, &container(name), why, 1.0);
     }
@@ -152,10 +152,10 @@ impl Bench {
     }
 }
 
-fn initial_progress() -> Lines {
-    Lines {
+fn initial_progress() -> TailsProgress {
+    TailsProgress {
         since: Millis(1_000),
-        ..Lines::default()
+        ..TailsProgress::default()
     }
 }
 
@@ -215,7 +215,7 @@ fn failed_log_is_not_taken_as_empty() {
     // The answer began well, so that its text has to say it.
     let why: Bytes = "unable to retrieve container logs for containerd://1".into();
     let web = container("web");
-    for _ in 0..=FAILING_FROM {
+    for _ in 0..=REPORT_AFTER_FAILURES {
         assert_eq!(bench.missed(), None);
         assert!(!bench.next().unwrap().follow);
         bench.tails.on_log_opened(&web);
@@ -225,14 +225,14 @@ fn failed_log_is_not_taken_as_empty() {
     }
     assert_eq!(bench.next(), None);
     assert_eq!(bench.missed(), Some(Missed::Lines));
-    assert_eq!(bench.tails.standing(), FeedState::Follows);
+    assert_eq!(bench.tails.state(), FeedState::Follows);
 }
 
 #[test]
 fn log_of_restarted_kubelet_is_retried() {
     let mut bench = Bench::new(&[terminated("web")]);
     bench.next().unwrap();
-    bench.fail_log("web", Unread::Nothing);
+    bench.fail_log("web", LogError::Nothing);
     assert_eq!(bench.next(), None, "it waits");
     bench.wait(1);
     bench.next().unwrap();
@@ -256,12 +256,12 @@ fn finished_pod_is_deleted_without_gap() {
     assert_eq!(bench.next().unwrap().container, container("asked"));
     bench.update_pod(deleted(terminated("read")));
     bench.update_pod(deleted(terminated("asked")));
-    bench.fail_log("asked", Unread::Nothing);
+    bench.fail_log("asked", LogError::Nothing);
     assert_eq!(bench.missed(), None);
     let last: Vec<&Container> = bench.tails.progress().last.keys().collect();
     assert_eq!(last, [&container("broken")]);
     // Nobody knows what this one has written since its connection broke.
-    bench.fail_log("broken", Unread::Lost);
+    bench.fail_log("broken", LogError::Lost);
     bench.update_pod(deleted(terminated("broken")));
     let gap = Gap {
         missed: Missed::Lines,
@@ -296,7 +296,7 @@ fn cut_and_oversized_lines_are_gaps() {
     let gap = bench.tails.progress().gap.unwrap();
     assert_eq!((gap.missed, gap.since), (Missed::TooLarge, Millis(4_000)));
     bench.write_cut_line("web");
-    assert!(bench.tails.take_batch().unwrap()[0].is_cut);
+    assert!(bench.tails.take_batch().unwrap()[0].is_truncated);
     let gap = bench.tails.progress().gap.unwrap();
     assert_eq!((gap.missed, gap.since), (Missed::TooLarge, Millis(2_000)));
 }
@@ -308,7 +308,7 @@ fn one_log_probes_after_a_denial() {
     let log = bench.next().unwrap();
     assert_eq!(bench.next(), None);
     bench.tails.on_log_opened(&log.container);
-    assert_eq!(bench.tails.standing(), FeedState::Follows);
+    assert_eq!(bench.tails.state(), FeedState::Follows);
     assert_ne!(bench.next().unwrap().container, log.container);
 }
 
@@ -319,7 +319,7 @@ fn probe_after_denial_suspends_wakeups() {
     let log = bench.next().unwrap();
     assert_eq!(bench.next(), None);
     assert_eq!(bench.tails.next_wakeup(), None);
-    bench.fail_log(&log.pod, Unread::Quiet);
+    bench.fail_log(&log.pod, LogError::Quiet);
     assert_eq!(std::iter::from_fn(|| bench.next()).count(), 2);
 }
 
@@ -327,7 +327,7 @@ fn probe_after_denial_suspends_wakeups() {
 fn without_a_log_to_read_no_right_is_missing() {
     let mut bench = Bench::denied(&["web"]);
     bench.update_pod(deleted(running("web")));
-    assert_eq!(bench.tails.standing(), FeedState::Follows);
+    assert_eq!(bench.tails.state(), FeedState::Follows);
 }
 
 #[test]
@@ -412,15 +412,15 @@ fn evicted_pod_ends_its_containers() {
     let status = json!({ "phase": "Failed", "containerStatuses": [] });
     let evicted = with_status(running("web"), status);
     bench.update_pod(evicted.clone());
-    for _ in 0..FAILING_FROM {
+    for _ in 0..REPORT_AFTER_FAILURES {
         assert!(!bench.next().unwrap().follow);
-        bench.fail_log("web", Unread::Nothing);
+        bench.fail_log("web", LogError::Nothing);
         bench.wait(20);
     }
     assert_eq!(bench.next(), None, "it isn't asked for again");
     assert_eq!(bench.missed(), None);
     bench.update_pod(deleted(evicted));
-    let nothing_left = Lines {
+    let nothing_left = TailsProgress {
         told: 1,
         ..initial_progress()
     };
@@ -493,9 +493,9 @@ fn journal_refusal_clears_with_its_lines() {
         bench.tails.on_append_failed(bench.now(), full.clone(), 1.0);
         bench.wait(2);
     }
-    assert_eq!(bench.tails.standing(), FeedState::Stands(full));
+    assert_eq!(bench.tails.state(), FeedState::Stands(full));
     bench.update_pod(deleted(running("web")));
-    assert_eq!(bench.tails.standing(), FeedState::Follows);
+    assert_eq!(bench.tails.state(), FeedState::Follows);
     assert_eq!(bench.missed(), Some(Missed::Lines));
 }
 

@@ -8,7 +8,7 @@ use std::sync::{
 use k8s_openapi::jiff::Timestamp;
 
 use super::{Found, Name, claimed_path, key_objects::AllKeyObjects, name_of};
-use crate::secrets::{Holder, SecretRead};
+use crate::secrets::{KeySource, SecretRead};
 use api::{
     DecisionSpec, Ingestor,
     condition::Reason,
@@ -19,7 +19,7 @@ use decide::pipeline::Compiled;
 use endpoint::{
     limits::{Quota, TokenBucket},
     problem::Kind,
-    routes::{self, Absent, Copies, Endpoint, InvalidEndpoint, Route, Spec, State},
+    routes::{self, Copies, Endpoint, InvalidEndpoint, Route, Spec, State, UnusableAuth},
     tenant::Tenant,
 };
 use journal::facts::{Facts, MAY_READ, Refusal, SecretState, Unused};
@@ -97,18 +97,18 @@ impl Entry {
     }
 
     /// Returns the namespace and the path at which the Ingestor wants its endpoint.
-    pub(super) fn claim(&self) -> Option<Name> {
+    pub(super) fn wanted_path(&self) -> Option<Name> {
         claimed_path(&self.ingestor)
     }
 
     /// Returns the Secrets, `ConfigMap`s and URLs from which the Ingestor takes keys.
-    pub(super) fn key_references(&self) -> impl Iterator<Item = (Holder, Name)> {
+    pub(super) fn key_references(&self) -> impl Iterator<Item = (KeySource, Name)> {
         let (namespace, _) = name_of(&self.ingestor.metadata);
         let endpoint = self.endpoint.as_ref().ok();
         let entries = endpoint.into_iter().flat_map(|endpoint| &endpoint.auth);
-        entries.filter_map(key_source).map(move |(holder, name)| {
+        entries.filter_map(key_source).map(move |(kind, name)| {
             let name = (namespace.clone(), name.to_owned());
-            (holder, name)
+            (kind, name)
         })
     }
 
@@ -120,7 +120,7 @@ impl Entry {
 
     /// Returns whether the Ingestor's events come from inside the cluster instead of through a webhook.
     pub(super) fn has_cluster_source(&self) -> bool {
-        self.ingestor.spec.source.inside().is_some()
+        self.ingestor.spec.source.in_cluster().is_some()
     }
 
     /// Returns the Ingestor's decision spec if it is new and valid, and so must be written to the journal. Only one
@@ -259,33 +259,33 @@ impl Entry {
         context: EndpointInfo<'_>,
         facts: &mut Facts,
     ) -> (State, bool) {
-        let (mut verifiers, mut absent) = (Vec::new(), Absent::default());
-        let (mut unusable, mut all_keys_read) = (Vec::new(), true);
+        let (mut verifiers, mut unusable_auth) = (Vec::new(), UnusableAuth::default());
+        let (mut secret_faults, mut all_keys_read) = (Vec::new(), true);
         let context = EndpointInfo {
             namespace: &endpoint.namespace,
             remembered: Some(endpoint.replay.window.as_secs()),
             ..context
         };
         for auth in &endpoint.auth {
-            let missing = match build_verifier(context, auth, key_objects) {
+            let reason = match build_verifier(context, auth, key_objects) {
                 Ok((verifier, unused, keys)) => {
                     verifiers.push(verifier);
                     facts.unused.extend(unused);
                     facts.keys.extend(keys);
                     continue;
                 }
-                Err(missing) => missing,
+                Err(reason) => reason,
             };
-            absent.add(auth);
-            match missing {
+            unusable_auth.add(auth);
+            match reason {
                 NoVerifier::Unread => all_keys_read = false,
-                NoVerifier::Secret(state) => unusable.push(state),
+                NoVerifier::Secret(state) => secret_faults.push(state),
                 NoVerifier::Configuration(why) => {
                     facts.refused = Some(Refusal::Configuration(why));
                 }
             }
         }
-        facts.secret = SecretState::of_all(unusable, verifiers.is_empty());
+        facts.secret = SecretState::of_all(secret_faults, verifiers.is_empty());
         let closed = |kind| (State::Closed(kind), all_keys_read);
         if verifiers.is_empty() && all_keys_read {
             return closed(Kind::Closed);
@@ -303,7 +303,7 @@ impl Entry {
         let open = State::Open {
             security: security.collect(),
             verifiers,
-            absent,
+            absent: unusable_auth,
             spec,
             tenant: Arc::clone(tenant),
         };
@@ -333,41 +333,41 @@ fn build_verifier(
     auth: &Auth,
     key_objects: &AllKeyObjects,
 ) -> Result<(Verifier, Option<Unused>, Option<String>), NoVerifier> {
-    let Some((holder, name)) = key_source(auth) else {
+    let Some((kind, name)) = key_source(auth) else {
         return Verifier::at(context, auth, &[])
             .map(|verifier| (verifier, None, None))
             .map_err(|error| NoVerifier::Configuration(error.to_string()));
     };
-    let fault = |fault| NoVerifier::Secret(secret_state(holder, name, fault));
-    let contents = &key_objects.get(holder).contents;
-    let held = match contents.get(&(context.namespace.to_owned(), name.to_owned())) {
+    let fault = |fault| NoVerifier::Secret(secret_state(kind, name, fault));
+    let contents = &key_objects.get(kind).contents;
+    let values_read = match contents.get(&(context.namespace.to_owned(), name.to_owned())) {
         None => return Err(NoVerifier::Unread),
         Some(SecretRead::Missing) => return Err(fault(KeyFault::Missing)),
         Some(SecretRead::Forbidden) => return Err(fault(KeyFault::Forbidden)),
         Some(SecretRead::Away(why)) => return Err(fault(KeyFault::Unfit(why.clone()))),
         Some(SecretRead::Values(values)) => values,
     };
-    let (verifier, held) =
-        Verifier::with_held(context, auth, held).map_err(|error| match error {
+    let (verifier, key_usage) =
+        Verifier::with_held(context, auth, values_read).map_err(|error| match error {
             Unusable::Secret { unfit, .. } => fault(KeyFault::Unfit(unfit.to_string())),
             Unusable::Configuration(error) => NoVerifier::Configuration(error.to_string()),
         })?;
-    let unused = (held.unused > 0 && holder == Holder::Secret).then(|| Unused {
+    let unused = (key_usage.unused > 0 && kind == KeySource::Secret).then(|| Unused {
         secret: name.to_owned(),
-        values: held.unused,
+        values: key_usage.unused,
     });
-    let keys = held
+    let keys_message = key_usage
         .several
         .map(|several| format!("secret {name}: {several}"));
-    Ok((verifier, unused, keys))
+    Ok((verifier, unused, keys_message))
 }
 
 /// Returns the Secret, `ConfigMap` or URL that holds the keys of an `auth` entry, as its kind and name.
-fn key_source(auth: &Auth) -> Option<(Holder, &str)> {
+fn key_source(auth: &Auth) -> Option<(KeySource, &str)> {
     Some(match Descriptor::find(auth)?.source(auth)? {
-        Source::Secret(secret) => (Holder::Secret, &*secret.name),
-        Source::ConfigMap(map) => (Holder::ConfigMap, &*map.name),
-        Source::Url(url) => (Holder::Url, url),
+        Source::Secret(secret) => (KeySource::Secret, &*secret.name),
+        Source::ConfigMap(map) => (KeySource::ConfigMap, &*map.name),
+        Source::Url(url) => (KeySource::Url, url),
     })
 }
 
@@ -379,23 +379,25 @@ enum KeyFault {
 }
 
 /// Describes a fault of an object with keys for the Ingestor's status.
-fn secret_state(holder: Holder, name: &str, fault: KeyFault) -> SecretState {
+fn secret_state(kind: KeySource, name: &str, fault: KeyFault) -> SecretState {
     let name = name.to_owned();
-    let why = match (holder, fault) {
-        (Holder::Secret, KeyFault::Missing) => return SecretState::Missing { name },
-        (Holder::Secret, KeyFault::Forbidden) => return SecretState::Forbidden { name },
-        (Holder::Secret, KeyFault::Unfit(why)) => return SecretState::Unfit { name, why },
-        (Holder::ConfigMap, KeyFault::Missing) => {
+    let why = match (kind, fault) {
+        (KeySource::Secret, KeyFault::Missing) => return SecretState::Missing { name },
+        (KeySource::Secret, KeyFault::Forbidden) => return SecretState::Forbidden { name },
+        (KeySource::Secret, KeyFault::Unfit(why)) => return SecretState::Unfit { name, why },
+        (KeySource::ConfigMap, KeyFault::Missing) => {
             format!("ConfigMap {name} doesn't exist in the Ingestor's namespace")
         }
-        (Holder::ConfigMap, KeyFault::Forbidden) => {
+        (KeySource::ConfigMap, KeyFault::Forbidden) => {
             format!("the gateway may not read ConfigMap {name}: {MAY_READ}")
         }
-        (Holder::ConfigMap, KeyFault::Unfit(why)) => {
+        (KeySource::ConfigMap, KeyFault::Unfit(why)) => {
             format!("ConfigMap {name} can't be used: {why}")
         }
-        (Holder::Url, KeyFault::Unfit(why)) => format!("{name} gives no keys: {why}"),
-        (Holder::Url, KeyFault::Missing | KeyFault::Forbidden) => format!("{name} gives no keys"),
+        (KeySource::Url, KeyFault::Unfit(why)) => format!("{name} gives no keys: {why}"),
+        (KeySource::Url, KeyFault::Missing | KeyFault::Forbidden) => {
+            format!("{name} gives no keys")
+        }
     };
     SecretState::NoKeys { why }
 }

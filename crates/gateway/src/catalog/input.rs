@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::Name;
-use crate::secrets::{Holder, SecretRead, WatchKey};
+use crate::secrets::{KeySource, SecretRead, WatchKey};
 use api::{Ingestor, tenant::Allowance};
 use base::{IngestorUid, SpecDigest};
 use endpoint::{routes::Table, tenant::Tenant};
@@ -131,5 +131,5 @@ pub struct Settled {
     pub watches: BTreeMap<WatchKey, bool>,
     /// Secrets, `ConfigMap`s and URLs that Ingestors have begun to reference, and whose content the gateway doesn't
     /// have. A watch that runs already has ignored them until now, and must read them.
-    pub unread: BTreeSet<(Holder, Name)>,
+    pub unread: BTreeSet<(KeySource, Name)>,
 }

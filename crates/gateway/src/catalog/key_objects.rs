@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::Name;
-use crate::secrets::{Holder, References, SecretRead, WatchKey};
+use crate::secrets::{KeySource, References, SecretRead, WatchKey};
 
 /// Objects of one kind, such as Secrets, that hold keys.
 #[derive(Debug)]
@@ -23,32 +23,32 @@ pub(super) struct AllKeyObjects(pub(super) [KeyObjects; 3]);
 
 impl Default for AllKeyObjects {
     fn default() -> Self {
-        Self(Holder::ALL.map(KeyObjects::new))
+        Self(KeySource::ALL.map(KeyObjects::new))
     }
 }
 
 impl AllKeyObjects {
-    pub(super) const fn get(&self, kind: Holder) -> &KeyObjects {
+    pub(super) const fn get(&self, kind: KeySource) -> &KeyObjects {
         let [secrets, config_maps, urls] = &self.0;
         match kind {
-            Holder::Secret => secrets,
-            Holder::ConfigMap => config_maps,
-            Holder::Url => urls,
+            KeySource::Secret => secrets,
+            KeySource::ConfigMap => config_maps,
+            KeySource::Url => urls,
         }
     }
 
-    pub(super) const fn get_mut(&mut self, kind: Holder) -> &mut KeyObjects {
+    pub(super) const fn get_mut(&mut self, kind: KeySource) -> &mut KeyObjects {
         let [secrets, config_maps, urls] = &mut self.0;
         match kind {
-            Holder::Secret => secrets,
-            Holder::ConfigMap => config_maps,
-            Holder::Url => urls,
+            KeySource::Secret => secrets,
+            KeySource::ConfigMap => config_maps,
+            KeySource::Url => urls,
         }
     }
 }
 
 impl KeyObjects {
-    fn new(kind: Holder) -> Self {
+    fn new(kind: KeySource) -> Self {
         Self {
             references: References::new(kind),
             contents: HashMap::new(),

@@ -204,7 +204,7 @@ impl World {
     }
 
     fn secret_watches(&self) -> &BTreeSet<WatchKey> {
-        let secrets = self.catalog.key_objects.get(Holder::Secret);
+        let secrets = self.catalog.key_objects.get(KeySource::Secret);
         secrets.references.watches()
     }
 
@@ -223,15 +223,18 @@ fn placed_ingestor_is_found_by_name() {
     let mut world = World::with_secret();
     for path in ["one", "two"] {
         world.apply(placed(path));
-        assert!(world.table.placed("team", "hook").is_some(), "{path}");
+        assert!(
+            world.table.find_by_ingestor("team", "hook").is_some(),
+            "{path}"
+        );
         assert!(world.serves(path).is_ok());
         assert_eq!(world.table.len(), 2);
     }
     world.apply(applied("hook", json!({})));
-    assert!(world.table.placed("team", "hook").is_none());
+    assert!(world.table.find_by_ingestor("team", "hook").is_none());
     world.apply(placed("one"));
     world.apply(Input::IngestorDeleted(in_team("hook")));
-    assert!(world.table.placed("team", "hook").is_none());
+    assert!(world.table.find_by_ingestor("team", "hook").is_none());
     assert_eq!(world.table.len(), 1);
 }
 
@@ -479,7 +482,7 @@ fn secret_skipped_by_namespace_watch_is_requested() {
     assert_eq!(world.serves("n9"), Err(Kind::NotInSync));
     assert_eq!(world.unread, [tenth.clone()].into());
     assert_eq!(*world.secret_watches(), watches);
-    assert!(watches.contains(&world.catalog.watch_of(Holder::Secret, &tenth)));
+    assert!(watches.contains(&world.catalog.watch_of(KeySource::Secret, &tenth)));
     world.apply(Input::SecretsListed("team".into(), read().collect()));
     assert_eq!(world.serves("n9"), Ok("uid-n9".into()));
     assert_eq!(world.unread, [].into());
@@ -558,7 +561,7 @@ fn unreferenced_secret_is_wiped() {
     let mut world = World::with_secret();
     for input in [Input::IngestorDeleted(in_team("first")), usable("hook")] {
         world.apply(input);
-        let secrets = world.catalog.key_objects.get(Holder::Secret);
+        let secrets = world.catalog.key_objects.get(KeySource::Secret);
         assert!(secrets.contents.is_empty());
         assert!(world.secret_watches().is_empty());
     }

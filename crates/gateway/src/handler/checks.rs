@@ -16,7 +16,7 @@ use http::{
 use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
 
-use super::{Origin, Refusal, Shared};
+use super::{ConnectionInfo, Refusal, Shared};
 use crate::{framing::Framing, intake::closed_problem, remainder::DrainOnDrop};
 use endpoint::{
     address, encoding, media,
@@ -40,10 +40,10 @@ impl Shared {
         lookup: Result<Arc<Route>, Kind>,
         declared_length: Option<u64>,
         client: IpAddr,
-        origin: Origin<'_>,
+        connection: ConnectionInfo<'_>,
     ) -> Result<Arc<Route>, Refusal> {
         self.check_header_size(head)?;
-        check_framing(head, origin.framing)?;
+        check_framing(head, connection.framing)?;
         if self.draining.is_cancelled() {
             let problem = Kind::Draining.because("the gateway is shutting down; try again");
             return Err(problem.into());
@@ -60,7 +60,7 @@ impl Shared {
         })?;
         match self.check_endpoint(head, &route, declared_length, client) {
             Ok(()) => Ok(route),
-            Err(problem) => Err(Refusal::at(&route, problem)),
+            Err(problem) => Err(Refusal::at_route(&route, problem)),
         }
     }
 
@@ -88,7 +88,9 @@ impl Shared {
         let networks = &route.endpoint.networks;
         if !networks.is_empty() && !address::within(networks, client) {
             let problem = Kind::AddressRefused.because("this address may not send here");
-            return Err(problem.inside("the client's address is in none of allowedCIDRs"));
+            return Err(
+                problem.with_operator_note("the client's address is in none of allowedCIDRs")
+            );
         }
         self.intake.check_address_limit(route, client)
     }
@@ -123,7 +125,7 @@ impl Shared {
 
 /// Refuses a request whose length or host is ambiguous, as in request smuggling. `raw_framing` says whether the raw
 /// header of a chunked request also had a `Content-Length`, which the HTTP library hides.
-pub(super) fn check_framing(head: &Parts, raw: Option<Framing>) -> Result<(), Problem> {
+pub(super) fn check_framing(head: &Parts, raw_framing: Option<Framing>) -> Result<(), Problem> {
     let malformed = |why: &'static str| Err(Kind::Malformed.because(why));
     if head.version == http::Version::HTTP_11 && head.headers.get_all(HOST).iter().count() != 1 {
         return malformed("Host must come once");
@@ -140,9 +142,9 @@ pub(super) fn check_framing(head: &Parts, raw: Option<Framing>) -> Result<(), Pr
     if !is_chunked || codings.next().is_some() {
         return malformed("Transfer-Encoding must be chunked");
     }
-    match raw {
+    match raw_framing {
         Some(Framing::Clean) => Ok(()),
-        Some(Framing::Both) => malformed("Content-Length beside Transfer-Encoding"),
+        Some(Framing::ConflictingLength) => malformed("Content-Length beside Transfer-Encoding"),
         Some(Framing::Unknown) | None => {
             malformed("a chunked request must not be sent before the last answer came")
         }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use http::request::Parts;
 
-use super::{Origin, Refusal, Shared, checks::check_framing};
-use crate::request::Pending;
+use super::{ConnectionInfo, Refusal, Shared, checks::check_framing};
+use crate::request::PendingRequest;
 use endpoint::{
-    handshake::{self, Greeting},
+    handshake::{self, HandshakeReply},
     routes::{Route, State},
 };
 use verify::Request;
@@ -22,21 +22,21 @@ impl Shared {
         head: &Parts,
         route: &Arc<Route>,
         client: IpAddr,
-        origin: Origin<'_>,
-        pending: &mut Pending<'_>,
-    ) -> Option<Result<Greeting, Refusal>> {
+        connection: ConnectionInfo<'_>,
+        pending: &mut PendingRequest<'_>,
+    ) -> Option<Result<HandshakeReply, Refusal>> {
         let endpoint = &route.endpoint;
-        let greeting = handshake::answer_unsigned(endpoint.handshake?, head, endpoint.rate)?;
+        let reply = handshake::answer_unsigned(endpoint.handshake?, head, endpoint.rate)?;
         let checked = self
             .check_header_size(head)
-            .and_then(|()| check_framing(head, origin.framing))
+            .and_then(|()| check_framing(head, connection.framing))
             .and_then(|()| self.check_client(route, client));
         if checked.is_ok() {
-            pending.is_counted = true;
+            pending.is_in_metrics = true;
             self.metrics.handshakes_answered.inc();
         }
-        let refusal = |problem| Refusal::at(route, problem);
-        Some(checked.map(|()| greeting).map_err(refusal))
+        let refusal = |problem| Refusal::at_route(route, problem);
+        Some(checked.map(|()| reply).map_err(refusal))
     }
 
     /// Answers a provider's validation request that comes in a body. If the validation request must be signed and
@@ -46,9 +46,9 @@ impl Shared {
         head: &Parts,
         route: &Route,
         body: &[u8],
-        pending: &mut Pending<'_>,
-    ) -> Option<Greeting> {
-        let question = handshake::parse_question(route.endpoint.handshake?, &head.headers, body)?;
+        pending: &mut PendingRequest<'_>,
+    ) -> Option<HandshakeReply> {
+        let challenge = handshake::parse_question(route.endpoint.handshake?, &head.headers, body)?;
         let signed_answer = || {
             let State::Open {
                 verifiers,
@@ -58,14 +58,14 @@ impl Shared {
             else {
                 return None;
             };
-            let mut requests = self.by_either_clock(head, body);
+            let mut requests = self.requests_by_clock(head, body);
             let is_signed =
                 |request: &Request<'_>| verify::verify(verifiers, security, *request).is_ok();
-            question.answer(verifiers, requests.find(is_signed)?)
+            challenge.answer(verifiers, requests.find(is_signed)?)
         };
-        let greeting = question.unsigned_answer().or_else(signed_answer)?;
-        pending.is_counted = true;
+        let reply = challenge.unsigned_answer().or_else(signed_answer)?;
+        pending.is_in_metrics = true;
         self.metrics.handshakes_answered.inc();
-        Some(greeting)
+        Some(reply)
     }
 }

@@ -9,10 +9,10 @@ use http::{HeaderValue, Version, header::HOST, request::Parts};
 use tracing::{info, warn};
 
 use super::Shared;
-use crate::request::{self, Pending};
+use crate::request::{self, PendingRequest};
 use endpoint::{
     address,
-    handshake::Greeting,
+    handshake::HandshakeReply,
     problem::{Kind, Problem},
     routes::{Route, State},
 };
@@ -21,7 +21,7 @@ use verify::{Request, Wish};
 
 /// Size and time limits for the request that confirms a subscription, such as one of Amazon SNS. The response has
 /// some hundred bytes of XML, and must come within the time that senders wait.
-const CONFIRMATION: Bounds = Bounds {
+const CONFIRMATION_BOUNDS: Bounds = Bounds {
     bytes: 64 * 1_024,
     time: Duration::from_secs(8),
 };
@@ -80,7 +80,7 @@ impl Shared {
             let text = fetching.await.map_err(|why| {
                 let problem =
                     Kind::Closed.because("the keys of the sender can't be fetched; try again");
-                problem.told("keys_away", format!("{url} gives no keys: {why}"))
+                problem.with_operator_reason("keys_away", format!("{url} gives no keys: {why}"))
             })?;
             if verifier.learn(&url, &text) {
                 info!(ingestor = %route.ingestor, url, "a request named a new key, which was fetched");
@@ -96,25 +96,28 @@ impl Shared {
         head: &Parts,
         route: &Route,
         body: &[u8],
-        pending: &mut Pending<'_>,
-    ) -> Result<Option<Greeting>, Problem> {
+        pending: &mut PendingRequest<'_>,
+    ) -> Result<Option<HandshakeReply>, Problem> {
         let State::Open { verifiers, .. } = &route.state else {
             return Ok(None);
         };
-        let mut requests = self.by_either_clock(head, body);
-        let wish =
-            requests.find_map(|request| verifiers.iter().find_map(|auth| auth.wish(&request)));
-        match wish {
+        let mut requests = self.requests_by_clock(head, body);
+        let action = requests.find_map(|request| {
+            verifiers
+                .iter()
+                .find_map(|verifier| verifier.wish(&request))
+        });
+        match action {
             None => return Ok(None),
             Some(Wish::Visit(url)) => {
-                let visiting = Box::pin(self.key_fetcher.visit(&url, CONFIRMATION));
+                let visiting = Box::pin(self.key_fetcher.visit(&url, CONFIRMATION_BOUNDS));
                 if let Err(error) = visiting.await {
                     let why = error.with_causes();
                     warn!(ingestor = %route.ingestor, why, "subscription not confirmed");
                     let problem =
                         Kind::Closed.because("the subscription can't be confirmed; try again");
                     let why = format!("the subscription can't be confirmed: {why}");
-                    return Err(problem.told("keys_away", why));
+                    return Err(problem.with_operator_reason("keys_away", why));
                 }
                 info!(ingestor = %route.ingestor, "subscription confirmed");
             }
@@ -122,14 +125,14 @@ impl Shared {
                 warn!(ingestor = %route.ingestor, what, "somebody has ended this subscription: no events come any more");
             }
         }
-        pending.is_counted = true;
+        pending.is_in_metrics = true;
         self.metrics.handshakes_answered.inc();
-        Ok(Some(Greeting::text("")))
+        Ok(Some(HandshakeReply::text("")))
     }
 
     /// Returns the request as verifiers check it, with the API server's time as the current time. If this machine's
     /// clock shows another time, returns a second copy with that time, because either clock may be right.
-    pub(super) fn by_either_clock<'a>(
+    pub(super) fn requests_by_clock<'a>(
         &self,
         head: &'a Parts,
         body: &'a [u8],

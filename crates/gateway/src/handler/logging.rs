@@ -6,7 +6,7 @@ use http::{HeaderValue, request::Parts};
 use tracing::{debug, info};
 
 use super::{Refusal, Shared};
-use crate::refusals::{RefusedRequest, Unlogged};
+use crate::refusals::{RefusedRequest, SuppressedRefusals};
 
 /// Maximum length, in bytes, of a refused request's path in the log. Paths of endpoints have 135 at most.
 const MAX_LOGGED_PATH: usize = 160;
@@ -35,7 +35,7 @@ impl Shared {
             at: self.clock.now(),
         };
         // A request with an invalid header is refused without its route, so the route is looked up here.
-        let table = self.intake.table.load();
+        let table = self.intake.routes.load();
         let route = refusal.route.as_ref();
         let route = route.or_else(|| table.find(head.uri.path()).ok());
         let endpoint = route.map(|route| (&route.ingestor, &route.endpoint.title));
@@ -43,7 +43,7 @@ impl Shared {
         if endpoint.is_none() && !head.uri.path().starts_with("/hooks/") {
             return;
         }
-        let (facts, now) = (&self.intake.facts, self.intake.uptime());
+        let (facts, now) = (&self.intake.status_facts, self.intake.uptime());
         // `left_out` is the number of similar refusals that got no log line since the last one.
         let Some(left_out) = facts.record_refusal(endpoint, &refused, now) else {
             return;
@@ -56,8 +56,8 @@ impl Shared {
 
     /// Logs how many requests were refused without a log line, as soon as a line about them is allowed again.
     pub(crate) fn log_suppressed_refusals(&self) {
-        let due = self.intake.facts.take_unlogged(self.intake.uptime());
-        for (ingestor, Unlogged { last, count }) in due {
+        let suppressed = self.intake.status_facts.take_unlogged(self.intake.uptime());
+        for (ingestor, SuppressedRefusals { last, count }) in suppressed {
             info!(
                 ingestor = ingestor.as_deref(),
                 reason = &*last.reason,

@@ -18,7 +18,7 @@ use crate::{
     answer::{Answer, ResponseFormat},
     body::{BodyMemory, Payload},
     intake::{Intake, closed_problem},
-    request::{self, Pending, certificates, random_uuid},
+    request::{self, PendingRequest, certificates, random_uuid},
 };
 use base::{Millis, PayloadDigest, RecordId};
 use decide::body;
@@ -44,7 +44,7 @@ impl Intake {
         route: &Route,
         mut payload: Payload,
         client: IpAddr,
-        pending: &mut Pending<'_>,
+        pending: &mut PendingRequest<'_>,
     ) -> Result<Answer, Problem> {
         let State::Open { spec, .. } = &route.state else {
             return Err(closed_problem(Kind::Closed));
@@ -54,13 +54,13 @@ impl Intake {
         let check = || self.check_request(head, route, &mut payload, client, &pending.span);
         let verified = run_blocking_if(is_slow_to_verify, check)?;
         if let Some(answer) = self.hand_over(head, route, spec, &verified).await? {
-            pending.is_counted = true;
+            pending.is_in_metrics = true;
             return Ok(answer);
         }
         let format = verified.format;
         let started_at = self.clock.instant();
         // From here on, `deliver` counts the request in the metrics, even if the sender hangs up.
-        pending.is_counted = true;
+        pending.is_in_metrics = true;
         let memory = payload.memory;
         let appending = self.store.deliver(head, route, spec, verified, memory);
         let delivered = appending.instrument(context::append_span()).await;
@@ -117,11 +117,14 @@ impl Intake {
         let content_type = media::media_type(&head.headers).unwrap_or_default();
         // The signature may cover the received bytes, the bytes before a library or proxy compressed them, or only the
         // field `payload` of a form (Gitea).
-        let wrapped = verdict
+        let form_payload = verdict
             .is_err()
             .then(|| body::wrapped(content_type, body))
             .flatten();
-        let other_bodies = [unpacked.as_deref(), wrapped.as_deref().map(str::as_bytes)];
+        let other_bodies = [
+            unpacked.as_deref(),
+            form_payload.as_deref().map(str::as_bytes),
+        ];
         for other_body in other_bodies.into_iter().flatten() {
             if is_rejected_for(&verdict, Rejected::BadSignature) {
                 verdict = self.verify(head, route, other_body, now);
@@ -143,8 +146,8 @@ impl Intake {
             &digest,
             random_uuid(),
         )?;
-        context::brought(span, &route.ingestor.0, &delivery.event_id);
-        let traceparent = context::carry_on(span, context::traceparent(head));
+        context::record_event(span, &route.ingestor.0, &delivery.event_id);
+        let traceparent = context::traceparent_to_store(span, context::traceparent(head));
         Ok(Verified {
             on_changed_body: replay::changed(&route.endpoint.replay, &accepted, &delivery),
             delivery,
@@ -171,10 +174,12 @@ impl Intake {
         route.bucket.take(now).map_err(|wait| {
             let why = "the endpoint's limit is reached";
             let rate = route.endpoint.rate;
-            limited(Kind::EndpointLimited, why, wait, Some(route.limit())).inside(format!(
-                "more than rateLimit allows: {} requests a second, {} at once",
-                rate.requests_per_second, rate.burst
-            ))
+            limited(Kind::EndpointLimited, why, wait, Some(route.limit())).with_operator_note(
+                format!(
+                    "more than rateLimit allows: {} requests a second, {} at once",
+                    rate.requests_per_second, rate.burst
+                ),
+            )
         })?;
         let State::Open { tenant, .. } = &route.state else {
             return Ok(());
@@ -183,7 +188,7 @@ impl Intake {
             route.bucket.give_back();
             let why = "the limit of the endpoint's namespace is reached";
             let rate = tenant.allowance().rate.unwrap_or(route.endpoint.rate);
-            limited(Kind::TenantLimited, why, wait, tenant.limit()).inside(format!(
+            limited(Kind::TenantLimited, why, wait, tenant.limit()).with_operator_note(format!(
                 "more than the namespace may have: {} requests a second, {} at once, for all its endpoints",
                 rate.requests_per_second, rate.burst
             ))
@@ -260,11 +265,11 @@ impl Intake {
             AppendError::Conflict(_) => Kind::KeyConflict.because(region::KEY_CONFLICT_DETAIL),
             AppendError::ShareFull => {
                 if !route.share_full.swap(true, Ordering::Relaxed) {
-                    self.facts.set_share_full(&route.ingestor, true);
+                    self.status_facts.set_share_full(&route.ingestor, true);
                 }
                 Kind::BacklogFull
                     .because("events wait to be processed; try again later")
-                    .inside("the Ingestor's share of the journal is full: events come faster than they are worked on")
+                    .with_operator_note("the Ingestor's share of the journal is full: events come faster than they are worked on")
             }
             AppendError::TooLarge { limit, .. } => {
                 Kind::TooLarge.because(format!("an event may have {limit} bytes"))
@@ -288,7 +293,7 @@ impl Intake {
         if route.share_full.load(Ordering::Relaxed)
             && route.share_full.swap(false, Ordering::Relaxed)
         {
-            self.facts.set_share_full(&route.ingestor, false);
+            self.status_facts.set_share_full(&route.ingestor, false);
         }
     }
 
@@ -306,16 +311,16 @@ impl Intake {
         };
         answer.wait_seconds = Some(seconds);
         let ended = tokio::select! {
-            ended = self.store.log.ended(record) => ended,
+            ended = self.store.journal.ended(record) => ended,
             () = tokio::time::sleep(Duration::from_secs(seconds)) => None,
             () = self.draining.cancelled() => None,
         };
         let Some(ended) = ended else {
             return;
         };
-        let items = ended.items;
-        let other_items = [items.filtered, items.deduplicated, items.dead_lettered];
-        if ended.end != End::Observed || items.observed != 1 || other_items != [0; 3] {
+        let counts = ended.items;
+        let other_items = [counts.filtered, counts.deduplicated, counts.dead_lettered];
+        if ended.end != End::Observed || counts.observed != 1 || other_items != [0; 3] {
             return;
         }
         if let Some(name) = &ended.observation {
@@ -363,7 +368,7 @@ fn unverified_problem(head: &Parts, route: &Route, rejection: Rejection) -> Prob
         && absent.may_verify(&head.headers, !certificates(head).is_empty())
     {
         let problem = Kind::Closed.because("the endpoint is not ready; try again");
-        return problem.inside("the keys by which it would be verified can't be used; the Ingestor's condition Ready says why");
+        return problem.with_operator_note("the keys by which it would be verified can't be used; the Ingestor's condition Ready says why");
     }
     Problem::unverified(rejection)
 }

@@ -149,7 +149,7 @@ impl EventStore {
             let headers = owned(headers);
             Box::new((Event { headers, ..event }, has_payload))
         });
-        let storing = Arc::clone(&self.log).append_with(event, headers);
+        let storing = Arc::clone(&self.journal).append_with(event, headers);
         let appending = Box::pin(async move {
             let appended = match storing.await {
                 Ok(Appended::Accepted(record)) => Ok(Delivered::Stored(record, id)),
@@ -200,22 +200,26 @@ impl EventStore {
         earlier: EarlierDelivery,
         spec: SpecDigest,
     ) -> Result<Delivered, AppendError> {
-        let letters = self.letters.unsettled(earlier.record);
+        let letter_ids = self.dead_letters.unsettled(earlier.record);
         // Each replay stores the whole event again, so many dead letters are replaced by one replay of all items.
-        let as_whole = letters.len() > MAX_SINGLE_REPLAYS;
-        let count = if as_whole { 1 } else { letters.len() };
+        let replays_whole_event = letter_ids.len() > MAX_SINGLE_REPLAYS;
+        let count = if replays_whole_event {
+            1
+        } else {
+            letter_ids.len()
+        };
         let mut first_record = None;
-        for id in letters.into_iter().take(count) {
-            let Some(letter) = self.letters.letter(id).await else {
+        for id in letter_ids.into_iter().take(count) {
+            let Some(letter) = self.dead_letters.letter(id).await else {
                 continue;
             };
             let mut event = replay_event(&letter, spec);
-            if as_whole {
+            if replays_whole_event {
                 let letter = LetterId { index: WHOLE, ..id };
                 event.origin = Origin::Replay { letter };
             }
             let force = false;
-            match self.letters.replay(event, force).await {
+            match self.dead_letters.replay(event, force).await {
                 Ok(record) => first_record = first_record.or(Some(record)),
                 // The same delivery came twice at once, and the other one has replayed the letter.
                 Err(AppendError::AlreadyReplayed) => {}

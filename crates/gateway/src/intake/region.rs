@@ -28,7 +28,7 @@ use region::{Availability, Handed, Outcome, Placed, Taker};
 pub(crate) struct RegionTaker {
     pub(crate) intake: Arc<Intake>,
     /// Cancelled when the gateway will stop soon.
-    pub(crate) leaving: CancellationToken,
+    pub(crate) terminating: CancellationToken,
 }
 
 impl Taker for RegionTaker {
@@ -38,7 +38,7 @@ impl Taker for RegionTaker {
         let is_draining = self.intake.draining.is_cancelled();
         Availability {
             refuses: is_draining.then(|| "the gateway is shutting down".to_owned()),
-            alone: is_draining || self.leaving.is_cancelled(),
+            alone: is_draining || self.terminating.is_cancelled(),
         }
     }
 
@@ -65,11 +65,11 @@ impl Intake {
             self.check_without_other_regions(route, placement)?;
             return Ok(None);
         };
-        let plan = regions.way(placement, &endpoint.namespace, &endpoint.name);
+        let plan = regions.plan_placement(placement, &endpoint.namespace, &endpoint.name);
         let delivery = &verified.delivery;
         let is_stored_here = |key| {
             self.store
-                .log
+                .journal
                 .remembers(&route.ingestor, &key, verified.verified_at)
         };
         // A repeated delivery stays in the region that has stored it, even if another region is preferred now. With two
@@ -109,7 +109,7 @@ impl Intake {
             Placed::Conflict => Err(Kind::KeyConflict.because(KEY_CONFLICT_DETAIL)),
             Placed::Nowhere => {
                 let why = "no region that spec.placement names accepts events: `zen-fabric region status` says why";
-                Err(no_region_problem().told(NO_REGION, why))
+                Err(no_region_problem().with_operator_reason(NO_REGION, why))
             }
         }
     }
@@ -120,12 +120,12 @@ impl Intake {
         route: &Route,
         placement: &Placement,
     ) -> Result<(), Problem> {
-        if !placement.names(&self.regions.own_name) {
+        if !placement.allows_region(&self.regions.own_name) {
             let why = format!(
                 "spec.placement doesn't name this region, {}, and the gateway knows no other one: start it with --regions",
                 self.regions.own_name
             );
-            return Err(no_region_problem().told(NO_REGION, why));
+            return Err(no_region_problem().with_operator_reason(NO_REGION, why));
         }
         if placement.copies > 1 {
             let (has_all_copies, shortage) = (false, Duration::MAX);
@@ -144,20 +144,20 @@ impl Intake {
     ) -> Result<(), Problem> {
         let (copies, uid) = (&route.copies, &route.ingestor);
         if has_all_copies {
-            if copies.found() {
-                self.facts.set_single_copy(uid, false);
+            if copies.record_two_copies() {
+                self.status_facts.set_single_copy(uid, false);
             }
             return Ok(());
         }
-        let Some(is_first) = copies.lacks(self.uptime(), shortage) else {
+        let Some(is_first) = copies.admit_single_copy(self.uptime(), shortage) else {
             let why =
                 "only one region stores events at present, and this endpoint needs two; try again";
             let problem = Kind::JournalUnavailable.because(why);
-            return Err(problem.told(NO_REGION, "fewer regions accept events than spec.placement.copies: `zen-fabric region status` says why"));
+            return Err(problem.with_operator_reason(NO_REGION, "fewer regions accept events than spec.placement.copies: `zen-fabric region status` says why"));
         };
         self.metrics.single_copies.inc();
         if is_first {
-            self.facts.set_single_copy(uid, true);
+            self.status_facts.set_single_copy(uid, true);
         }
         Ok(())
     }
@@ -169,11 +169,16 @@ impl Intake {
             return refused("the gateway is shutting down");
         }
         let (namespace, name) = (&event.namespace, &event.name);
-        let Some(route) = self.table.load().placed(namespace, name).cloned() else {
+        let Some(route) = self
+            .routes
+            .load()
+            .find_by_ingestor(namespace, name)
+            .cloned()
+        else {
             return refused("no Ingestor of this name is served that has spec.placement");
         };
         let placement = route.endpoint.placement.as_ref();
-        if !placement.is_some_and(|placement| placement.names(&self.regions.own_name)) {
+        if !placement.is_some_and(|placement| placement.allows_region(&self.regions.own_name)) {
             return refused("spec.placement doesn't name this region");
         }
         let State::Open { spec, .. } = &route.state else {
@@ -196,14 +201,14 @@ impl Intake {
             (false, false) => Changed::Conflict,
         };
         let verified = Verified {
-            delivery: replay::recognised(uid, &event.event_id, &head.headers),
+            delivery: replay::handed_over_delivery(uid, &event.event_id, &head.headers),
             on_changed_body,
             digest: payload,
             verified_at: self.clock.now(),
             client: None,
             traceparent: event.traceparent,
             is_unpacked: false,
-            format: ResponseFormat::Document,
+            format: ResponseFormat::Json,
             body: event.body,
         };
         // The body needs no memory reservation, because the server for other regions holds its own.

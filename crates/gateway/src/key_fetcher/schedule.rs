@@ -53,7 +53,7 @@ impl RefreshSchedule {
     pub(super) fn keys_are_valid(&self, now: Instant) -> bool {
         let age = self
             .last_success
-            .map(|at| now.saturating_duration_since(at));
+            .map(|fetched_at| now.saturating_duration_since(fetched_at));
         age.is_some_and(|age| age < MAX_KEY_AGE)
     }
 }

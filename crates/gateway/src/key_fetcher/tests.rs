@@ -9,7 +9,7 @@ use std::{
 };
 
 use super::*;
-use crate::secrets::Holder;
+use crate::secrets::KeySource;
 use base::time::SystemClock;
 
 const URL: &str = "https://keys.example.test/jwks";
@@ -45,7 +45,7 @@ fn fetcher(silent: bool) -> (Arc<KeyFetcher>, Arc<Failing>) {
 /// Starts to fetch keys regularly, and returns the reason in the first report, which must be a failure.
 async fn first_failure(fetcher: &Arc<KeyFetcher>) -> String {
     let key = WatchKey {
-        kind: Holder::Url,
+        kind: KeySource::Url,
         namespace: "team".to_owned(),
         name: Some(URL.to_owned()),
     };

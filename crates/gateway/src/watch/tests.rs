@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::*;
-use crate::secrets::Holder;
+use crate::secrets::KeySource;
 
 /// Maximum time until a changed Secret is used, as the documentation promises.
 const PROMISED: Duration = Duration::from_secs(2);
@@ -186,7 +186,7 @@ impl Watched {
         let (sender, inputs) = mpsc::channel(16);
         let (rereads, mut task) = (Arc::<RereadQueue>::default(), JoinSet::new());
         let key = WatchKey {
-            kind: Holder::Secret,
+            kind: KeySource::Secret,
             namespace: "team".to_owned(),
             name: name.map(str::to_owned),
         };

@@ -1,21 +1,21 @@
 //! Applies entries to the journal's index once they are durable, and answers the callers that wait for them.
 
 use super::{
-    cache::Chunk,
+    cache::CachedBatch,
     engine::Engine,
-    entry::PlainEnd,
+    entry::OutcomeSummary,
     format::EntryLocation,
-    index::{Letters, NewRecord},
-    stage::{Effect, Moved, Op, Staged, StagedBatch, State, send_reply},
+    index::{DeadLetters, NewRecord},
+    stage::{Effect, MovedEntry, StagedBatch, StagedCommit, StagedEntry, State, send_reply},
 };
 use crate::{Ended, SubscriptionError};
 use base::{Epoch, Millis};
 
 impl State {
     /// Adds events that have become durable to their Ingestors' queues.
-    pub(super) fn apply_events(&mut self, ops: &[(EntryLocation, Op)]) {
-        for (location, op) in ops {
-            let Effect::Event(record) = &op.effect else {
+    pub(super) fn apply_events(&mut self, entries: &[(EntryLocation, StagedEntry)]) {
+        for (location, entry) in entries {
+            let Effect::Event(record) = &entry.effect else {
                 continue;
             };
             self.release_reservation(record, location.len);
@@ -28,23 +28,23 @@ impl State {
             }
             self.recent_events.push(record.position, record.ingestor);
             self.appended += 1;
-            self.mark_queue_dirty(record.ingestor);
+            self.mark_queue_ready(record.ingestor);
         }
     }
 
     /// Marks an Ingestor's queue as having a new event, for each core that subscribes to it.
-    fn mark_queue_dirty(&mut self, number: u32) {
-        let Some(ingestor) = self.index.ingestor(number) else {
+    fn mark_queue_ready(&mut self, ingestor_id: u32) {
+        let Some(ingestor) = self.index.ingestor(ingestor_id) else {
             return;
         };
-        let Some(ids) = self.subscribers.by_bucket.get(&ingestor.bucket.0) else {
+        let Some(subscriber_ids) = self.subscribers.by_bucket.get(&ingestor.bucket.0) else {
             return;
         };
-        for id in ids {
+        for id in subscriber_ids {
             let Some(subscriber) = self.subscribers.by_id.get_mut(id) else {
                 continue;
             };
-            subscriber.dirty_queues.insert(number);
+            subscriber.ready_ingestors.insert(ingestor_id);
             // Each subscriber is put on the wake list only once.
             if !std::mem::replace(&mut subscriber.is_wake_queued, true) {
                 self.subscribers.to_wake.push(*id);
@@ -63,7 +63,7 @@ impl State {
     }
 
     /// Caches the events that were just written, because a core will soon fetch them.
-    pub(super) fn cache_events(&mut self, chunk: Option<Chunk>) {
+    pub(super) fn cache_events(&mut self, chunk: Option<CachedBatch>) {
         if let Some(buffer) = chunk.and_then(|chunk| self.cache.push(chunk)) {
             self.spare_buffer = buffer;
         }
@@ -71,53 +71,53 @@ impl State {
 
     /// Applies a batch of durable control entries (all kinds but events) to the index, and answers their callers.
     pub(super) fn apply_control(&mut self, engine: &Engine, mut batch: StagedBatch, now: Millis) {
-        for (location, op) in batch.take_ops() {
-            match op.effect {
+        for (location, entry) in batch.take_entries() {
+            match entry.effect {
                 Effect::Spec {
                     ingestor,
                     digest,
                     text,
                 } => {
                     self.index.put_spec(ingestor, digest, text, location, now);
-                    self.index.set_in_force(ingestor, Some(digest), now);
+                    self.index.set_current_spec(ingestor, Some(digest), now);
                 }
                 Effect::Commit {
                     ingestor,
                     epoch,
-                    ends,
+                    outcomes,
                     reply,
                 } => {
                     let result = self.check_commit(ingestor, epoch);
-                    self.release_ends(&ends);
+                    self.release_outcomes(&outcomes);
                     if result.is_ok() {
-                        for ended in ends {
-                            self.apply_end(ingestor, ended);
+                        for outcome in outcomes {
+                            self.apply_outcome(ingestor, outcome);
                         }
                     }
                     send_reply(reply, result);
                 }
-                Effect::Letter {
+                Effect::DeadLetters {
                     ingestor,
                     epoch,
-                    ended,
+                    outcome,
                     replay_of,
                     failed_at,
                     reply,
                 } => {
                     let result = self.check_commit(ingestor, epoch);
-                    self.release_ends([ended.as_ref()]);
+                    self.release_outcomes([outcome.as_ref()]);
                     if result.is_ok() {
-                        let items = ended.letters.iter().map(|letter| (letter.index, false));
-                        let letters = Letters {
+                        let items = outcome.letters.iter().map(|letter| (letter.index, false));
+                        let dead_letters = DeadLetters {
                             location,
                             failed_at,
                             ingestor,
-                            items: items.collect(),
+                            replayed_by_item: items.collect(),
                             replay_of,
                         };
-                        let position = ended.position.0;
-                        if self.apply_end(ingestor, *ended) {
-                            self.index.add_letters(position, letters);
+                        let position = outcome.position.0;
+                        if self.apply_outcome(ingestor, *outcome) {
+                            self.index.add_dead_letters(position, dead_letters);
                         }
                     }
                     send_reply(reply, result);
@@ -129,7 +129,7 @@ impl State {
                     buckets,
                     reply,
                 } => self.apply_claim(subscriber, &holder, epoch, &buckets, reply),
-                Effect::Forget { ingestor } => self.index.forget(ingestor, now),
+                Effect::Deletion { ingestor } => self.index.mark_deleted(ingestor, now),
                 Effect::Moved { from, kind } => self.apply_move(kind, from, location),
                 Effect::Event(_) => {}
             }
@@ -151,40 +151,40 @@ impl State {
 
     /// Records an event's outcome in the index and sends it to waiting callers. Returns false if the event had an
     /// outcome already.
-    fn apply_end(&mut self, ingestor: u32, ended: Ended) -> bool {
-        let plain = PlainEnd {
-            position: ended.position.0,
-            end: ended.end,
-            items: ended.items,
+    fn apply_outcome(&mut self, ingestor: u32, outcome: Ended) -> bool {
+        let summary = OutcomeSummary {
+            position: outcome.position.0,
+            end: outcome.end,
+            items: outcome.items,
         };
-        let is_first_end = self.index.end_record(ingestor, &plain);
-        if is_first_end && !self.waiters.is_empty() {
-            for (_, waiter) in self.waiters.remove(&plain.position).unwrap_or_default() {
+        let is_first_outcome = self.index.finish_record(ingestor, &summary);
+        if is_first_outcome && !self.waiters.is_empty() {
+            for (_, waiter) in self.waiters.remove(&summary.position).unwrap_or_default() {
                 // The caller may have stopped waiting.
-                drop(waiter.send(ended.clone()));
+                drop(waiter.send(outcome.clone()));
             }
         }
-        is_first_end
+        is_first_outcome
     }
 
     /// Records the new locations of the entries that were copied out of an old segment.
-    pub(super) fn apply_carried(&mut self, mut carried: Staged) {
-        for (to, op) in carried.control.take_ops() {
-            if let Effect::Moved { from, kind } = op.effect {
+    pub(super) fn apply_copies(&mut self, mut copies: StagedCommit) {
+        for (to, entry) in copies.control.take_entries() {
+            if let Effect::Moved { from, kind } = entry.effect {
                 self.apply_move(kind, from, to);
             }
         }
     }
 
     /// Updates the location of an entry in the index, after trimming has copied it out of an old segment.
-    fn apply_move(&mut self, kind: Moved, from: EntryLocation, to: EntryLocation) {
+    fn apply_move(&mut self, kind: MovedEntry, from: EntryLocation, to: EntryLocation) {
         match kind {
-            Moved::Record { ingestor, position } => {
+            MovedEntry::Record { ingestor, position } => {
                 self.index.move_record(ingestor, position, from, to);
             }
-            Moved::Key { position } => self.index.move_key(position, from, to),
-            Moved::Letter { position } => self.index.move_letter(position, from, to),
-            Moved::Spec { digest } => self.index.move_spec(&digest, from, to),
+            MovedEntry::Key { position } => self.index.move_key(position, from, to),
+            MovedEntry::Letter { position } => self.index.move_dead_letters(position, from, to),
+            MovedEntry::Spec { digest } => self.index.move_spec(&digest, from, to),
         }
     }
 }

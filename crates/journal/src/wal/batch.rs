@@ -9,7 +9,7 @@ use super::{
     commit_result::CommitResult,
     engine::Engine,
     entry::headers_of,
-    stage::{Admission, Prepared},
+    stage::{Admission, EncodedEvent},
 };
 use crate::{
     AppendError,
@@ -43,19 +43,19 @@ async fn stage_events(
         check_owner(engine, &batch)?;
     }
     let mut counts = BatchCounts::default();
-    for sourced in events {
-        let event = to_event(&batch, spec_in_force(engine, &batch)?, sourced);
+    for source_event in events {
+        let event = to_event(&batch, spec_in_force(engine, &batch)?, source_event);
         let limit = engine.options.record_bytes;
         // The flag `force` (`true`) matters only for replays of dead letters.
-        let prepared = match Prepared::new(&event, headers_of(&event), true, limit) {
+        let encoded = match EncodedEvent::new(&event, headers_of(&event), true, limit) {
             Err(AppendError::TooLarge { .. }) => {
                 counts.too_large += 1;
                 continue;
             }
-            prepared => prepared?,
+            encoded => encoded?,
         };
         loop {
-            match engine.admit(&prepared)? {
+            match engine.admit(&encoded)? {
                 Admission::Staged(commit, _) => {
                     counts.accepted += 1;
                     let last = commits.last();
@@ -91,18 +91,18 @@ fn spec_in_force(engine: &Engine, batch: &Batch) -> Result<SpecDigest, NotTaken>
     spec.map(|spec| spec.digest).ok_or(NotTaken::NoSpec)
 }
 
-fn to_event(batch: &Batch, spec: SpecDigest, sourced: Sourced) -> Event {
+fn to_event(batch: &Batch, spec: SpecDigest, source_event: Sourced) -> Event {
     Event {
         ingestor: batch.ingestor.clone(),
         spec,
-        event_id: sourced.id,
-        key: Some(sourced.key),
-        payload: PayloadDigest(Sha256::digest(&sourced.body).into()),
+        event_id: source_event.id,
+        key: Some(source_event.key),
+        payload: PayloadDigest(Sha256::digest(&source_event.body).into()),
         accepted_at: batch.accepted_at,
         origin: Origin::Request,
         traceparent: None,
-        headers: sourced.headers,
+        headers: source_event.headers,
         query: "".into(),
-        body: sourced.body,
+        body: source_event.body,
     }
 }

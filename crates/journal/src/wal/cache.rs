@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::format::{EntryLocation, SegmentId};
 
 #[derive(Clone, Debug)]
-pub(super) struct Chunk {
+pub(super) struct CachedBatch {
     pub(super) segment: SegmentId,
     /// Offset of this batch of events in the segment.
     pub(super) offset: u32,
@@ -17,7 +17,7 @@ pub(super) struct Chunk {
 /// The batches of events that were written last. The oldest are dropped first.
 #[derive(Debug)]
 pub(super) struct Cache {
-    chunks: VecDeque<Chunk>,
+    batches: VecDeque<CachedBatch>,
     used_bytes: usize,
     limit_bytes: usize,
 }
@@ -25,7 +25,7 @@ pub(super) struct Cache {
 impl Cache {
     pub(super) fn new(limit_bytes: usize) -> Self {
         Self {
-            chunks: VecDeque::new(),
+            batches: VecDeque::new(),
             used_bytes: 0,
             limit_bytes,
         }
@@ -34,12 +34,12 @@ impl Cache {
     /// Adds a batch of events to the cache, and drops the oldest batches if the cache is too large. Returns the emptied
     /// buffer of a dropped batch if no reader shares it. The next group commit reuses that buffer, which avoids page
     /// faults.
-    pub(super) fn push(&mut self, chunk: Chunk) -> Option<Vec<u8>> {
-        self.used_bytes += chunk.bytes.len();
-        self.chunks.push_back(chunk);
+    pub(super) fn push(&mut self, batch: CachedBatch) -> Option<Vec<u8>> {
+        self.used_bytes += batch.bytes.len();
+        self.batches.push_back(batch);
         let mut spare_buffer = None;
         while self.used_bytes > self.limit_bytes
-            && let Some(mut oldest) = self.chunks.pop_front()
+            && let Some(mut oldest) = self.batches.pop_front()
         {
             self.used_bytes -= oldest.bytes.len();
             // Truncate first, because `Vec::from` copies the remaining bytes.
@@ -55,24 +55,24 @@ impl Cache {
 
     /// Returns an entry of the journal, with its header and payload, if it is cached.
     pub(super) fn get(&self, location: EntryLocation) -> Option<Bytes> {
-        let next_index = self.chunks.partition_point(|chunk| {
-            (chunk.segment, chunk.offset) <= (location.segment, location.offset)
+        let next_index = self.batches.partition_point(|batch| {
+            (batch.segment, batch.offset) <= (location.segment, location.offset)
         });
-        let chunk = self.chunks.get(next_index.checked_sub(1)?)?;
-        let from = usize::try_from(location.offset.checked_sub(chunk.offset)?).ok()?;
+        let batch = self.batches.get(next_index.checked_sub(1)?)?;
+        let from = usize::try_from(location.offset.checked_sub(batch.offset)?).ok()?;
         let to = from.checked_add(usize::try_from(location.len).ok()?)?;
-        (chunk.segment == location.segment && to <= chunk.bytes.len())
-            .then(|| chunk.bytes.slice(from..to))
+        (batch.segment == location.segment && to <= batch.bytes.len())
+            .then(|| batch.bytes.slice(from..to))
     }
 
     pub(super) fn drop_segment(&mut self, segment: SegmentId) {
-        self.chunks.retain(|chunk| chunk.segment != segment);
-        self.used_bytes = self.chunks.iter().map(|chunk| chunk.bytes.len()).sum();
+        self.batches.retain(|batch| batch.segment != segment);
+        self.used_bytes = self.batches.iter().map(|batch| batch.bytes.len()).sum();
     }
 
     /// Drops all events, when all are processed and no core will fetch them again.
     pub(super) fn clear(&mut self) {
-        self.chunks.clear();
+        self.batches.clear();
         self.used_bytes = 0;
     }
 }

@@ -13,7 +13,7 @@ use tokio::sync::{Notify, oneshot};
 use super::{
     engine::Engine,
     entry,
-    format::Kind,
+    format::EntryKind,
     index::{FastMap, to_u64},
     stage::{ClaimReply, Effect, State, send_reply},
 };
@@ -28,7 +28,7 @@ pub(super) struct Subscriber {
     /// Buckets that the subscribed core has lost to another one, and has not been told of yet.
     lost_buckets: VecDeque<Fenced>,
     /// Ingestors that got new events since `ready` last returned them to the core.
-    pub(super) dirty_queues: BTreeSet<u32>,
+    pub(super) ready_ingestors: BTreeSet<u32>,
     pub(super) notify: Arc<Notify>,
     pub(super) is_wake_queued: bool,
 }
@@ -62,7 +62,7 @@ impl Subscribers {
             holder,
             buckets: BTreeMap::new(),
             lost_buckets: VecDeque::new(),
-            dirty_queues: BTreeSet::new(),
+            ready_ingestors: BTreeSet::new(),
             notify: Arc::default(),
             is_wake_queued: false,
         };
@@ -97,9 +97,15 @@ impl Subscribers {
 
     /// Takes a bucket from all subscriptions that hold it under an older epoch, and notifies their cores.
     /// `new_owner_id` is the subscription of `holder`, the core that has claimed the bucket.
-    fn revoke_older_claims(&mut self, bucket: u16, epoch: Epoch, holder: &Holder, except: u64) {
+    fn revoke_older_claims(
+        &mut self,
+        bucket: u16,
+        epoch: Epoch,
+        holder: &Holder,
+        new_owner_id: u64,
+    ) {
         let ids = self.by_bucket.get(&bucket).cloned().unwrap_or_default();
-        for id in ids.into_iter().filter(|id| *id != except) {
+        for id in ids.into_iter().filter(|id| *id != new_owner_id) {
             let Some(subscriber) = self.by_id.get_mut(&id) else {
                 continue;
             };
@@ -139,7 +145,7 @@ impl State {
     /// Gives a core the buckets that it has claimed, after the claim was written to disk.
     pub(super) fn apply_claim(
         &mut self,
-        id: u64,
+        subscriber_id: u64,
         holder: &Holder,
         epoch: Epoch,
         buckets: &[u16],
@@ -150,22 +156,28 @@ impl State {
         let granted: Vec<u16> = buckets.iter().copied().filter(is_granted).collect();
         self.claim_stats.granted += to_u64(granted.len());
         self.claim_stats.refused += to_u64(refused.len());
-        self.transfer_buckets(id, holder, epoch, &granted);
+        self.transfer_buckets(subscriber_id, holder, epoch, &granted);
         send_reply(reply, Ok(refused));
     }
 
     /// Gives buckets to the subscription `subscriber_id` of the core `holder`, and revokes older claims to them.
     /// Ingestors with a backlog in newly gained buckets are reported to the core as ready.
-    fn transfer_buckets(&mut self, id: u64, holder: &Holder, epoch: Epoch, buckets: &[u16]) {
+    fn transfer_buckets(
+        &mut self,
+        subscriber_id: u64,
+        holder: &Holder,
+        epoch: Epoch,
+        buckets: &[u16],
+    ) {
         let mut gained = BTreeSet::new();
         for bucket in buckets {
             self.subscribers
-                .revoke_older_claims(*bucket, epoch, holder, id);
-            if self.subscribers.grant(id, *bucket, epoch) {
+                .revoke_older_claims(*bucket, epoch, holder, subscriber_id);
+            if self.subscribers.grant(subscriber_id, *bucket, epoch) {
                 gained.insert(*bucket);
             }
         }
-        let Some(subscriber) = self.subscribers.by_id.get_mut(&id) else {
+        let Some(subscriber) = self.subscribers.by_id.get_mut(&subscriber_id) else {
             return;
         };
         if gained.is_empty() {
@@ -175,73 +187,79 @@ impl State {
             !ingestor.queue.is_empty() && gained.contains(&ingestor.bucket.0)
         });
         subscriber
-            .dirty_queues
-            .extend(with_backlog.map(|(number, _)| number));
+            .ready_ingestors
+            .extend(with_backlog.map(|(ingestor_id, _)| ingestor_id));
         subscriber.notify.notify_waiters();
     }
 }
 
 /// Claims of one call: those that were refused at once, and channels for the results of those being written.
 #[derive(Default)]
-struct Claiming {
+struct PendingClaims {
     refused: Vec<Fenced>,
-    staged: Vec<oneshot::Receiver<Result<Vec<Fenced>, SubscriptionError>>>,
+    replies: Vec<oneshot::Receiver<Result<Vec<Fenced>, SubscriptionError>>>,
 }
 
 /// Claims buckets for a subscription, waits until the claims are durable, and returns the refused ones. Implements
 /// [`Subscription::claim`](crate::Subscription::claim).
 pub(super) async fn claim(
     engine: &Engine,
-    id: u64,
+    subscriber_id: u64,
     claims: Vec<Claim>,
 ) -> Result<Vec<Fenced>, SubscriptionError> {
-    let mut claiming = stage_claims(engine, id, &claims)?;
-    for answer in claiming.staged {
-        let lost = |_dropped| SubscriptionError::Disk("the claim was lost".to_owned());
-        claiming.refused.extend(answer.await.map_err(lost)??);
+    let mut pending = stage_claims(engine, subscriber_id, &claims)?;
+    for answer in pending.replies {
+        let dropped_error = |_dropped| SubscriptionError::Disk("the claim was lost".to_owned());
+        pending
+            .refused
+            .extend(answer.await.map_err(dropped_error)??);
     }
-    Ok(claiming.refused)
+    Ok(pending.refused)
 }
 
 /// Adds a core's claims of buckets to the next group commit, as one journal entry for all buckets with the same
 /// epoch. The core gets a bucket at once if the journal has already stored the same claim.
-fn stage_claims(engine: &Engine, id: u64, claims: &[Claim]) -> Result<Claiming, SubscriptionError> {
+fn stage_claims(
+    engine: &Engine,
+    subscriber_id: u64,
+    claims: &[Claim],
+) -> Result<PendingClaims, SubscriptionError> {
     let mut state = engine.state();
-    let holder = match state.subscribers.by_id.get(&id) {
+    let holder = match state.subscribers.by_id.get(&subscriber_id) {
         Some(subscriber) if !state.is_closing => subscriber.holder.clone(),
         _ => return Err(SubscriptionError::Closing),
     };
-    let mut claiming = Claiming::default();
+    let mut pending = PendingClaims::default();
     for (epoch, buckets) in group_by_epoch(&mut state, claims) {
-        let mut unstored = Vec::new();
-        let mut stored = Vec::new();
+        let mut to_write = Vec::new();
+        let mut already_stored = Vec::new();
         for bucket in buckets {
-            let stored_epoch = state.index.epoch(bucket).map(|(epoch, _)| *epoch);
+            let stored_epoch = state.index.stored_claim(bucket).map(|(epoch, _)| *epoch);
             match state.index.check_claim(&holder, epoch, bucket) {
-                Err(fenced) => claiming.refused.push(fenced),
-                Ok(()) if stored_epoch == Some(epoch) => stored.push(bucket),
-                Ok(()) => unstored.push(bucket),
+                Err(fenced) => pending.refused.push(fenced),
+                Ok(()) if stored_epoch == Some(epoch) => already_stored.push(bucket),
+                Ok(()) => to_write.push(bucket),
             }
         }
-        state.transfer_buckets(id, &holder, epoch, &stored);
-        if !unstored.is_empty() {
+        state.transfer_buckets(subscriber_id, &holder, epoch, &already_stored);
+        if !to_write.is_empty() {
             state.note_epoch(epoch);
             let mut payload = Vec::new();
-            entry::put_epochs(&mut payload, &holder, epoch, &unstored);
+            entry::put_claim(&mut payload, &holder, epoch, &to_write);
             let (reply, answer) = oneshot::channel();
             let effect = Effect::Claim {
-                subscriber: id,
+                subscriber: subscriber_id,
                 holder: holder.clone(),
                 epoch,
-                buckets: unstored,
+                buckets: to_write,
                 reply,
             };
-            engine.stage(&mut state, Kind::Epochs, 0, &payload, effect);
-            claiming.staged.push(answer);
+            engine.stage_control(&mut state, EntryKind::Claim, 0, &payload, effect);
+            pending.replies.push(answer);
         }
     }
-    state.claim_stats.refused += to_u64(claiming.refused.len());
-    Ok(claiming)
+    state.claim_stats.refused += to_u64(pending.refused.len());
+    Ok(pending)
 }
 
 /// Groups the claimed buckets by epoch. Claims without an epoch share one newly allocated epoch. A bucket that is
@@ -250,7 +268,7 @@ fn group_by_epoch(state: &mut State, claims: &[Claim]) -> BTreeMap<Epoch, BTreeS
     let without_epoch = claims.iter().filter(|claim| claim.epoch.is_none());
     let mut without_epoch = without_epoch.map(|claim| claim.bucket.0).peekable();
     let new_epoch = match without_epoch.peek() {
-        Some(_) => state.next_epoch(without_epoch),
+        Some(_) => state.allocate_epoch(without_epoch),
         None => Epoch(0),
     };
     let mut highest: BTreeMap<u16, Epoch> = BTreeMap::new();

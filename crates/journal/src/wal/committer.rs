@@ -15,14 +15,14 @@ use tracing::error;
 
 use super::{
     commit_result::{CommitFailure, CommitResult},
-    engine::{Engine, Next, PROBE_MS},
-    stage::{Staged, State},
+    engine::{DISK_RETRY_MS, Engine, NextStep},
+    stage::{StagedCommit, State},
 };
 
 /// Minimum number of events in a group commit after which the next commit waits for more events. The senders of so
 /// many events get their responses at the same moment, and send their next events soon. Without the wait, the first
 /// few of these would cost a sync of their own; `PostgreSQL` has `commit_siblings` for that.
-const SIBLINGS: usize = 32;
+const LARGE_COMMIT_EVENTS: usize = 32;
 
 /// Time without a new event after which a group commit stops waiting for more. In this time, a gateway with two CPU
 /// cores handles about twenty requests, so if none comes, more are unlikely to be on their way.
@@ -30,13 +30,13 @@ const PAUSE: Duration = Duration::from_micros(400);
 
 /// Maximum number of times in a row that a group commit waits `PAUSE` for more events: 2 ms in all. That is no
 /// longer than a commit of several hundred events takes to be written.
-const PAUSES: u32 = 5;
+const MAX_PAUSES: u32 = 5;
 
 /// Writes the journal until it closes. A panic closes the journal too and cancels `panicked`.
-pub(super) fn run(engine: &Engine, broken: &CancellationToken) {
+pub(super) fn run(engine: &Engine, panicked: &CancellationToken) {
     if catch_unwind(AssertUnwindSafe(|| commit_until_closed(engine))).is_err() {
         engine.close_after_panic();
-        broken.cancel();
+        panicked.cancel();
     }
 }
 
@@ -45,7 +45,7 @@ pub(super) fn run(engine: &Engine, broken: &CancellationToken) {
 pub(super) struct FailOnPanic([Arc<CommitResult>; 2]);
 
 impl FailOnPanic {
-    pub(super) fn for_commit(staged: &Staged) -> Self {
+    pub(super) fn for_commit(staged: &StagedCommit) -> Self {
         Self([&staged.events_result, &staged.control_result].map(Arc::clone))
     }
 }
@@ -66,7 +66,9 @@ pub(super) fn finish(engine: &Engine, committer: Option<JoinHandle<()>>) {
     match committer {
         // The committer has logged its panic itself, if it had one.
         Some(committer) => drop(committer.join()),
-        None => while !engine.state().staged.is_empty() && engine.cycle() == Next::Again {},
+        None => {
+            while !engine.state().staged.is_empty() && engine.commit_round() == NextStep::Again {}
+        }
     }
 }
 
@@ -76,17 +78,17 @@ fn panic_failure() -> CommitFailure {
 
 /// Does one group commit after the other, and sleeps while nothing is staged, until the journal closes.
 fn commit_until_closed(engine: &Engine) {
-    let idle_wait = Duration::from_millis(PROBE_MS.unsigned_abs());
+    let idle_wait = Duration::from_millis(DISK_RETRY_MS.unsigned_abs());
     loop {
-        let next = engine.cycle();
-        let mut state = wait_for_siblings(engine, engine.state());
+        let next = engine.commit_round();
+        let mut state = wait_for_more_events(engine, engine.state());
         if !state.staged.is_empty() {
             continue;
         }
         if state.is_closing {
             return;
         }
-        if next == Next::Idle {
+        if next == NextStep::Idle {
             state.committer_idle = true;
             // A timeout or a spurious wake-up is harmless: the loop checks for work again.
             let woken = engine.work_added.wait_timeout(state, idle_wait);
@@ -98,21 +100,21 @@ fn commit_until_closed(engine: &Engine) {
 
 /// Waits for more events before the next group commit if the last one was large, because its senders probably send
 /// their next events soon. Ends when no more events come, and after 2 ms at the latest.
-fn wait_for_siblings<'a>(
+fn wait_for_more_events<'a>(
     engine: &'a Engine,
     mut state: MutexGuard<'a, State>,
 ) -> MutexGuard<'a, State> {
-    if state.last_commit_events < SIBLINGS {
+    if state.last_commit_events < LARGE_COMMIT_EVENTS {
         return state;
     }
-    let mut staged_before = state.staged.events.ops.len();
-    for _ in 0..PAUSES {
+    let mut staged_before = state.staged.events.entries.len();
+    for _ in 0..MAX_PAUSES {
         if state.is_closing {
             break;
         }
         let woken = engine.work_added.wait_timeout(state, PAUSE);
         state = woken.unwrap_or_else(PoisonError::into_inner).0;
-        let staged = state.staged.events.ops.len();
+        let staged = state.staged.events.entries.len();
         if staged == staged_before {
             break;
         }
@@ -128,7 +130,7 @@ impl Engine {
         error!("the journal's committer panicked: the journal is closed");
         let failure = panic_failure();
         let mut state = self.state();
-        state.refusal = Some(failure.clone());
+        state.write_failure = Some(failure.clone());
         let mut staged = mem::take(&mut state.staged);
         state.fail_commit(&mut staged, &failure);
         state.close();

@@ -24,12 +24,12 @@ use super::{
     commit_result::CommitFailure,
     committer::FailOnPanic,
     disk::{Disk, DiskFile},
-    format::{BATCH_HEADER, BatchHeader, Seed, SegmentEnd, SegmentId},
+    format::{BATCH_HEADER_LEN, BatchHeader, CrcSeed, SegmentEnd, SegmentId},
     index::to_u64,
     options::{Durability, Options},
     recover::Recovered,
-    stage::{Staged, State},
-    trim::Trim,
+    stage::{StagedCommit, State},
+    trim::TrimProgress,
 };
 use crate::Ended;
 use base::{LogId, Millis, Position, RecordId, time::Clock};
@@ -38,9 +38,9 @@ use base::{LogId, Millis, Position, RecordId, time::Clock};
 use super::options::Mutant;
 
 /// Interval, in milliseconds, at which the journal checks whether a disk that refused writes works again.
-pub(super) const PROBE_MS: i64 = 250;
+pub(super) const DISK_RETRY_MS: i64 = 250;
 /// Interval, in milliseconds, at which the journal drops expired idempotency keys, dead letters and decision specs.
-const SWEEP_MS: i64 = 1_000;
+const EXPIRY_INTERVAL_MS: i64 = 1_000;
 
 /// State of an open journal.
 #[derive(Debug)]
@@ -48,35 +48,35 @@ pub(super) struct Engine {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) options: Options,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) log: LogId,
-    pub(super) seed: Seed,
+    pub(super) log_id: LogId,
+    pub(super) crc_seed: CrcSeed,
     pub(super) salt: u64,
     state: Mutex<State>,
-    io: Mutex<Io>,
+    writer: Mutex<WriterState>,
     /// Wakes the thread that writes the journal when something waits to be written.
     pub(super) work_added: Condvar,
 }
 
 /// State that only the thread that writes the journal uses.
 #[derive(Debug)]
-pub(super) struct Io {
+pub(super) struct WriterState {
     pub(super) active: Option<ActiveSegment>,
     /// Where the newest segment ends, once it is closed. `None` while a segment is open.
     pub(super) previous_end: Option<SegmentEnd>,
     pub(super) next_segment: SegmentId,
-    pub(super) trim: Option<Trim>,
+    pub(super) trim: Option<TrimProgress>,
     /// Time at which a segment could not be read or removed to free disk space. `None`: trimming may go on.
     pub(super) trim_failed_at: Option<Millis>,
     /// True if the last removal of a segment is not durable yet: the file may be back after a power cut.
     pub(super) removal_unsynced: bool,
     last_probe_at: Option<Millis>,
-    last_sweep_at: Millis,
+    last_expiry_at: Millis,
     /// Number of bytes that were written, or are no longer needed, since the last attempt to free disk space.
     pub(super) churn_bytes: u64,
     pub(super) last_live_bytes: u64,
 }
 
-impl Io {
+impl WriterState {
     /// Returns the newest segment: the one being written, or else the one that was closed last.
     pub(super) fn newest_segment(&self) -> Option<SegmentId> {
         let closed = self.previous_end.map(|end| end.segment);
@@ -95,7 +95,7 @@ pub(super) struct ActiveSegment {
 
 /// Next step after [`Engine::cycle`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Next {
+pub(super) enum NextStep {
     /// More data waits to be written.
     Again,
     /// The journal has nothing to write until a caller adds something, or until a time limit is over.
@@ -118,10 +118,10 @@ impl Engine {
         let engine = Self {
             disk,
             clock,
-            log: recovered.log,
-            seed: Seed::for_log(recovered.salt),
+            log_id: recovered.log,
+            crc_seed: CrcSeed::for_log(recovered.salt),
             salt: recovered.salt,
-            io: Mutex::new(Io {
+            writer: Mutex::new(WriterState {
                 active: None,
                 previous_end: recovered.previous_end,
                 next_segment: recovered.next_segment,
@@ -129,7 +129,7 @@ impl Engine {
                 trim_failed_at: None,
                 removal_unsynced: true,
                 last_probe_at: None,
-                last_sweep_at: now,
+                last_expiry_at: now,
                 churn_bytes: 0,
                 last_live_bytes: recovered.index.live_bytes,
             }),
@@ -138,12 +138,12 @@ impl Engine {
             options,
         };
         // This creates the first segment. The journal opens even if that fails, so that cores can read its events.
-        engine.probe_disk(&mut lock(&engine.io), now);
+        engine.probe_disk(&mut lock(&engine.writer), now);
         engine
     }
 
     pub(super) fn record_id(&self, position: u64) -> RecordId {
-        let (log, position) = (self.log, Position(position));
+        let (log, position) = (self.log_id, Position(position));
         RecordId { log, position }
     }
 
@@ -153,50 +153,50 @@ impl Engine {
 
     /// Does one group commit: makes everything durable that waits to be written, applies it and answers the
     /// callers. Calls run one at a time; what is added meanwhile belongs to the next one.
-    pub(super) fn cycle(&self) -> Next {
-        let mut io = lock(&self.io);
+    pub(super) fn commit_round(&self) -> NextStep {
+        let mut writer = lock(&self.writer);
         let now = self.clock.now();
         // `abs_diff` also counts a clock that was set back as elapsed time, so that these retries aren't delayed.
         let has_elapsed = |since: Millis, wait: i64| now.0.abs_diff(since.0) >= wait.unsigned_abs();
-        if has_elapsed(io.last_sweep_at, SWEEP_MS) {
-            io.last_sweep_at = now;
+        if has_elapsed(writer.last_expiry_at, EXPIRY_INTERVAL_MS) {
+            writer.last_expiry_at = now;
             self.state().index.expire(now);
         }
-        let is_refusing = io.active.is_none() || self.state().refusal.is_some();
+        let is_refusing = writer.active.is_none() || self.state().write_failure.is_some();
         if is_refusing
-            && io
+            && writer
                 .last_probe_at
-                .is_none_or(|last| has_elapsed(last, PROBE_MS))
+                .is_none_or(|last| has_elapsed(last, DISK_RETRY_MS))
         {
-            self.probe_disk(&mut io, now);
+            self.probe_disk(&mut writer, now);
         }
-        if io
+        if writer
             .trim_failed_at
-            .is_some_and(|at| has_elapsed(at, PROBE_MS))
+            .is_some_and(|at| has_elapsed(at, DISK_RETRY_MS))
         {
-            io.trim_failed_at = None;
+            writer.trim_failed_at = None;
         }
         // Trim first, so that the copy of an old event precedes that event's outcome in the journal.
-        let carried = self.trim(&mut io, now);
+        let copies = self.trim(&mut writer, now);
         let mut staged = self.state().take_staged();
         let _fail_on_panic = FailOnPanic::for_commit(&staged);
-        let is_idle = staged.is_empty() && carried.is_empty();
+        let is_idle = staged.is_empty() && copies.is_empty();
         if !is_idle {
-            self.commit(&mut io, &mut staged, carried, now);
+            self.commit(&mut writer, &mut staged, copies, now);
         }
-        if is_idle && !self.wants_trim(&io) {
-            Next::Idle
+        if is_idle && !self.wants_trim(&writer) {
+            NextStep::Idle
         } else {
-            Next::Again
+            NextStep::Again
         }
     }
 
     /// Tries to create a new segment. The journal accepts events if that succeeds, and refuses them otherwise.
-    fn probe_disk(&self, io: &mut Io, now: Millis) {
-        io.last_probe_at = Some(now);
-        match self.rotate(io, now) {
+    fn probe_disk(&self, writer: &mut WriterState, now: Millis) {
+        writer.last_probe_at = Some(now);
+        match self.rotate_segment(writer, now) {
             Ok(()) => {
-                if self.state().refusal.take().is_some() {
+                if self.state().write_failure.take().is_some() {
                     info!("the journal's disk works again");
                 }
             }
@@ -207,109 +207,111 @@ impl Engine {
     /// Makes the journal refuse new events until a new segment file can be opened.
     fn refuse_appends(&self, failure: &CommitFailure) {
         let mut state = self.state();
-        if state.refusal.is_none() {
+        if state.write_failure.is_none() {
             warn!(?failure, "the journal refuses appends");
         }
-        state.refusal = Some(failure.clone());
+        state.write_failure = Some(failure.clone());
     }
 
     /// Writes a group commit, in a new segment if the current one is full. `copies` has the live entries that trimming
     /// copied from old segments. Entries for which there is no room fail.
-    fn commit(&self, io: &mut Io, staged: &mut Staged, mut carried: Staged, now: Millis) {
-        let needed_bytes = to_u64(carried.len() + staged.len() + 3 * BATCH_HEADER);
-        let has_room = |io: &Io, bytes: u64, limit: u64| {
-            let active = io.active.as_ref();
+    fn commit(
+        &self,
+        writer: &mut WriterState,
+        staged: &mut StagedCommit,
+        mut copies: StagedCommit,
+        now: Millis,
+    ) {
+        let needed_bytes = to_u64(copies.len() + staged.len() + 3 * BATCH_HEADER_LEN);
+        let has_room = |writer: &WriterState, bytes: u64, limit: u64| {
+            let active = writer.active.as_ref();
             active.is_some_and(|active| active.len + bytes <= limit)
         };
-        if !has_room(io, needed_bytes, self.options.append_limit())
-            && let Err(error) = self.rotate(io, now)
+        if !has_room(writer, needed_bytes, self.options.append_limit())
+            && let Err(error) = self.rotate_segment(writer, now)
         {
             let failure = to_failure(&error);
             self.refuse_appends(&failure);
             // Only the last sixteenth of the current segment is left. It is reserved for entries that free space: first
             // outcomes of events, then the copies.
             self.state().fail_events(staged, &failure);
-            let fits = |io: &Io, bytes: usize| {
-                let bytes = to_u64(bytes + 2 * BATCH_HEADER);
-                has_room(io, bytes, self.options.segment_bytes)
+            let fits = |writer: &WriterState, bytes: usize| {
+                let bytes = to_u64(bytes + 2 * BATCH_HEADER_LEN);
+                has_room(writer, bytes, self.options.segment_bytes)
             };
-            if !fits(io, carried.len() + staged.len()) {
-                carried = Staged::default();
-                io.trim = None;
+            if !fits(writer, copies.len() + staged.len()) {
+                copies = StagedCommit::default();
+                writer.trim = None;
             }
-            if !fits(io, staged.len()) {
+            if !fits(writer, staged.len()) {
                 self.state().fail_commit(staged, &failure);
                 return;
             }
         }
-        let Some(active) = io.active.clone() else {
+        let Some(active) = writer.active.clone() else {
             self.state()
                 .fail_commit(staged, &CommitFailure::Disk("no segment is open".into()));
             return;
         };
-        self.write_and_apply(io, active, staged, carried, now);
+        self.write_and_apply(writer, active, staged, copies, now);
     }
 
     /// Writes up to three batches: copies of live entries from old segments, control entries (all kinds but events),
     /// and new events. Then syncs once, and applies the entries to the index.
     fn write_and_apply(
         &self,
-        io: &mut Io,
+        writer: &mut WriterState,
         active: ActiveSegment,
-        staged: &mut Staged,
-        mut carried: Staged,
+        staged: &mut StagedCommit,
+        mut copies: StagedCommit,
         now: Millis,
     ) {
         let durable_len = active.len;
-        let mut end = active.len;
+        let mut write_offset = active.len;
         let mut result = Ok(());
-        for batch in [
-            &mut carried.control,
-            &mut staged.control,
-            &mut staged.events,
-        ] {
-            if batch.ops.is_empty() {
+        for batch in [&mut copies.control, &mut staged.control, &mut staged.events] {
+            if batch.entries.is_empty() {
                 continue;
             }
-            batch.set_written_at(active.id, end);
+            batch.set_location(active.id, write_offset);
             let header = BatchHeader {
-                len: u32::try_from(batch.bytes.len() - BATCH_HEADER).unwrap_or(u32::MAX),
-                count: u32::try_from(batch.ops.len()).unwrap_or(u32::MAX),
+                len: u32::try_from(batch.bytes.len() - BATCH_HEADER_LEN).unwrap_or(u32::MAX),
+                count: u32::try_from(batch.entries.len()).unwrap_or(u32::MAX),
                 is_snapshot: false,
                 durable_len,
                 written_at: now.0,
             };
             if let Some(header_bytes) = batch.bytes.first_chunk_mut() {
-                *header_bytes = header.encode(self.seed, active.id);
+                *header_bytes = header.encode(self.crc_seed, active.id);
             }
-            result = result.and_then(|()| active.file.write_at(end, &batch.bytes));
-            end += to_u64(batch.bytes.len());
+            result = result.and_then(|()| active.file.write_at(write_offset, &batch.bytes));
+            write_offset += to_u64(batch.bytes.len());
         }
         #[cfg(feature = "testing")]
         if self.options.has_mutant(Mutant::AnswerBeforeSync) && result.is_ok() {
-            self.apply_in_pieces(staged, carried, now);
+            self.apply_in_steps(staged, copies, now);
             drop(self.sync(&active));
-            self.record_written(io, active, end);
+            self.record_written(writer, active, write_offset);
             return;
         }
         let result = result.and_then(|()| self.sync(&active));
         match result {
             Ok(()) => {
-                io.churn_bytes += end - durable_len;
-                self.record_written(io, active, end);
+                writer.churn_bytes += write_offset - durable_len;
+                self.record_written(writer, active, write_offset);
                 self.state().syncs += 1;
-                self.apply_in_pieces(staged, carried, now);
+                self.apply_in_steps(staged, copies, now);
             }
             Err(error) => {
                 let failure = to_failure(&error);
                 warn!(%error, segment = active.id, "can't write the journal; its segment is closed");
-                self.close_segment(io, &active, durable_len, end);
-                io.trim = None;
+                self.close_segment(writer, &active, durable_len, write_offset);
+                writer.trim = None;
                 self.refuse_appends(&failure);
                 // The next segment's header records where this one ends, which discards the failed write. That must
                 // happen before any caller gets the error.
-                if io.active.is_none() {
-                    self.probe_disk(io, now);
+                if writer.active.is_none() {
+                    self.probe_disk(writer, now);
                 }
                 self.state().fail_commit(staged, &failure);
             }
@@ -327,9 +329,9 @@ impl Engine {
         }
     }
 
-    fn record_written(&self, io: &mut Io, active: ActiveSegment, len: u64) {
+    fn record_written(&self, writer: &mut WriterState, active: ActiveSegment, len: u64) {
         self.set_segment_size(active.id, len);
-        io.active = Some(ActiveSegment { len, ..active });
+        writer.active = Some(ActiveSegment { len, ..active });
     }
 
     /// Records the size of a segment on disk: `written_len`, or what was allocated for it if that is more.
@@ -341,14 +343,14 @@ impl Engine {
     /// Closes a segment after a failure: it ends at its last durable byte, and is never written again.
     pub(super) fn close_segment(
         &self,
-        io: &mut Io,
+        writer: &mut WriterState,
         active: &ActiveSegment,
         durable_len: u64,
         written_len: u64,
     ) {
         #[cfg(feature = "testing")]
         if self.options.has_mutant(Mutant::ReuseAfterFailedSync) {
-            io.active = Some(ActiveSegment {
+            writer.active = Some(ActiveSegment {
                 len: written_len,
                 ..active.clone()
             });
@@ -356,34 +358,34 @@ impl Engine {
         }
         // Count the failed write too: it takes room on disk as long as the file exists.
         self.set_segment_size(active.id, written_len);
-        io.previous_end = Some(SegmentEnd {
+        writer.previous_end = Some(SegmentEnd {
             segment: active.id,
             len: durable_len,
         });
-        io.active = None;
+        writer.active = None;
     }
 
     /// Applies durable entries to the index in several steps, and releases the lock between them, so that new
     /// events don't wait long. The callers are answered after the last step.
-    fn apply_in_pieces(&self, staged: &mut Staged, carried: Staged, now: Millis) {
+    fn apply_in_steps(&self, staged: &mut StagedCommit, copies: StagedCommit, now: Millis) {
         const PIECE: usize = 64;
-        self.state().apply_carried(carried);
+        self.state().apply_copies(copies);
         let mut events = std::mem::take(&mut staged.events);
         self.state()
             .apply_control(self, std::mem::take(&mut staged.control), now);
         // Shrink a reused, oversized buffer: the cache's limit counts length, not capacity.
         events.bytes.shrink_to(2 * events.bytes.len());
-        let mut ops = events.take_ops();
+        let mut entries = events.take_entries();
         loop {
-            let remaining = ops.split_off(ops.len().min(PIECE));
+            let remaining = entries.split_off(entries.len().min(PIECE));
             let mut state = self.state();
-            state.apply_events(&ops);
+            state.apply_events(&entries);
             if remaining.is_empty() {
-                state.cache_events(events.into_chunk());
+                state.cache_events(events.into_cached());
                 break;
             }
             drop(state);
-            ops = remaining;
+            entries = remaining;
         }
         self.state().wake_subscribers();
         staged.events_result.complete(Ok(()));

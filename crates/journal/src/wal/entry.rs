@@ -18,9 +18,11 @@ pub(super) use event::{
     Headers, StoredOrigin, event_size, headers_of, put_event, read_event, read_event_head,
     window_millis,
 };
-use fields::{Fields, put_bytes, put_count, put_u32, put_u64};
+use fields::{FieldReader, put_count, put_prefixed, put_u32, put_u64};
 pub(super) use key::{COMPACT_KEY_FIXED, CompactKey, put_key, read_key};
-pub(super) use letter::{LetterEntry, put_letter, read_event_outline, read_letter};
+pub(super) use letter::{
+    DeadLetterEntry, put_dead_letters, read_dead_letters, read_head_and_body_len,
+};
 
 fn put_letter_id(out: &mut Vec<u8>, id: LetterId) {
     put_u32(out, id.record.log.0);
@@ -28,7 +30,7 @@ fn put_letter_id(out: &mut Vec<u8>, id: LetterId) {
     put_u32(out, id.index);
 }
 
-fn read_letter_id(fields: &mut Fields<'_>) -> Option<LetterId> {
+fn read_letter_id(fields: &mut FieldReader<'_>) -> Option<LetterId> {
     let log = LogId(fields.u32()?);
     let position = Position(fields.u64()?);
     Some(LetterId {
@@ -40,17 +42,17 @@ fn read_letter_id(fields: &mut Fields<'_>) -> Option<LetterId> {
 // === Ends ===
 
 /// Flag of an event with exactly one item, which has the same outcome as the event.
-const SINGLE: u8 = 0x80;
+const SINGLE_ITEM_FLAG: u8 = 0x80;
 
-const ENDS: [End; 4] = [
+const OUTCOMES_BY_CODE: [End; 4] = [
     End::Filtered,
     End::Deduplicated,
     End::Observed,
     End::DeadLettered,
 ];
 
-pub(super) const fn end_code(end: End) -> u8 {
-    match end {
+pub(super) const fn outcome_code(outcome: End) -> u8 {
+    match outcome {
         End::Filtered => 0,
         End::Deduplicated => 1,
         End::Observed => 2,
@@ -58,14 +60,14 @@ pub(super) const fn end_code(end: End) -> u8 {
     }
 }
 
-pub(super) fn end_from_code(code: u8) -> Option<End> {
-    ENDS.get(usize::from(code)).copied()
+pub(super) fn outcome_from_code(code: u8) -> Option<End> {
+    OUTCOMES_BY_CODE.get(usize::from(code)).copied()
 }
 
 /// Returns the item counts of an event with only one item: 1 for `outcome`, and 0 for the others.
-pub(super) fn single_item(end: End) -> Items {
+pub(super) fn single_item_counts(outcome: End) -> Items {
     let mut items = Items::default();
-    match end {
+    match outcome {
         End::Filtered => items.filtered = 1,
         End::Deduplicated => items.deduplicated = 1,
         End::Observed => items.observed = 1,
@@ -75,12 +77,12 @@ pub(super) fn single_item(end: End) -> Items {
 }
 
 /// Encodes an event's outcome. Its item counts are left out if it has exactly one item.
-fn put_end(out: &mut Vec<u8>, end: End, items: &Items) {
-    if *items == single_item(end) {
-        out.push(end_code(end) | SINGLE);
+fn put_outcome(out: &mut Vec<u8>, outcome: End, items: &Items) {
+    if *items == single_item_counts(outcome) {
+        out.push(outcome_code(outcome) | SINGLE_ITEM_FLAG);
         return;
     }
-    out.push(end_code(end));
+    out.push(outcome_code(outcome));
     for count in [
         items.observed,
         items.filtered,
@@ -92,11 +94,11 @@ fn put_end(out: &mut Vec<u8>, end: End, items: &Items) {
 }
 
 /// Decodes an event's outcome with its item counts.
-fn read_end(fields: &mut Fields<'_>) -> Option<(End, Items)> {
+fn read_outcome(fields: &mut FieldReader<'_>) -> Option<(End, Items)> {
     let code = fields.u8()?;
-    let end = end_from_code(code & !SINGLE)?;
-    if code & SINGLE != 0 {
-        return Some((end, single_item(end)));
+    let outcome = outcome_from_code(code & !SINGLE_ITEM_FLAG)?;
+    if code & SINGLE_ITEM_FLAG != 0 {
+        return Some((outcome, single_item_counts(outcome)));
     }
     let items = Items {
         observed: fields.u32()?,
@@ -104,12 +106,12 @@ fn read_end(fields: &mut Fields<'_>) -> Option<(End, Items)> {
         deduplicated: fields.u32()?,
         dead_lettered: fields.u32()?,
     };
-    Some((end, items))
+    Some((outcome, items))
 }
 
 /// Outcome of one processed event without its dead letters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct PlainEnd {
+pub(super) struct OutcomeSummary {
     pub(super) position: u64,
     pub(super) end: End,
     pub(super) items: Items,
@@ -120,53 +122,53 @@ pub(super) fn put_commit<'a>(
     out: &mut Vec<u8>,
     ingestor: &IngestorUid,
     epoch: Epoch,
-    ends: impl ExactSizeIterator<Item = &'a Ended>,
+    outcomes: impl ExactSizeIterator<Item = &'a Ended>,
 ) {
-    put_bytes(out, ingestor.0.as_bytes());
+    put_prefixed(out, ingestor.0.as_bytes());
     put_u64(out, epoch.0);
-    put_count(out, ends.len());
-    for ended in ends {
+    put_count(out, outcomes.len());
+    for ended in outcomes {
         put_u64(out, ended.position.0);
-        put_end(out, ended.end, &ended.items);
+        put_outcome(out, ended.end, &ended.items);
     }
 }
 
 /// Decodes a commit entry into the Ingestor's UID, the committing core's epoch, and the outcomes of events.
-pub(super) fn read_commit(payload: &[u8]) -> Option<(&str, Epoch, Vec<PlainEnd>)> {
-    let mut fields = Fields(payload);
+pub(super) fn read_commit(payload: &[u8]) -> Option<(&str, Epoch, Vec<OutcomeSummary>)> {
+    let mut fields = FieldReader(payload);
     let ingestor = fields.text()?;
     let epoch = Epoch(fields.u64()?);
     // An outcome takes at least 9 bytes: a position and a code.
     let count = fields.list_len(9)?;
-    let mut ends = Vec::with_capacity(count);
+    let mut outcomes = Vec::with_capacity(count);
     for _ in 0..count {
         let position = fields.u64()?;
-        let (end, items) = read_end(&mut fields)?;
-        ends.push(PlainEnd {
+        let (outcome, items) = read_outcome(&mut fields)?;
+        outcomes.push(OutcomeSummary {
             position,
-            end,
+            end: outcome,
             items,
         });
     }
-    Some((ingestor, epoch, ends))
+    Some((ingestor, epoch, outcomes))
 }
 
 // === Specs, epochs, forgotten Ingestors ===
 
 pub(super) fn put_spec(out: &mut Vec<u8>, ingestor: &IngestorUid, text: &str) {
-    put_bytes(out, ingestor.0.as_bytes());
+    put_prefixed(out, ingestor.0.as_bytes());
     out.extend_from_slice(text.as_bytes());
 }
 
 /// Decodes a spec entry into the Ingestor's UID and the text of its decision spec.
 pub(super) fn read_spec(payload: &[u8]) -> Option<(&str, &str)> {
-    let mut fields = Fields(payload);
+    let mut fields = FieldReader(payload);
     Some((fields.text()?, std::str::from_utf8(fields.0).ok()?))
 }
 
 /// Encodes the claim of the core `holder` to these buckets under `epoch`.
-pub(super) fn put_epochs(out: &mut Vec<u8>, holder: &Holder, epoch: Epoch, buckets: &[u16]) {
-    put_bytes(out, holder.0.as_bytes());
+pub(super) fn put_claim(out: &mut Vec<u8>, holder: &Holder, epoch: Epoch, buckets: &[u16]) {
+    put_prefixed(out, holder.0.as_bytes());
     put_u64(out, epoch.0);
     put_count(out, buckets.len());
     for bucket in buckets {
@@ -175,8 +177,8 @@ pub(super) fn put_epochs(out: &mut Vec<u8>, holder: &Holder, epoch: Epoch, bucke
 }
 
 /// Decodes a claim entry into the claiming core, its epoch, and the claimed buckets (2 bytes each).
-pub(super) fn read_epochs(payload: &[u8]) -> Option<(Holder, Epoch, Vec<u16>)> {
-    let mut fields = Fields(payload);
+pub(super) fn read_claim(payload: &[u8]) -> Option<(Holder, Epoch, Vec<u16>)> {
+    let mut fields = FieldReader(payload);
     let holder = Holder(Arc::from(fields.text()?));
     let epoch = Epoch(fields.u64()?);
     let count = fields.list_len(2)?;
@@ -195,13 +197,13 @@ pub(super) fn read_epochs(payload: &[u8]) -> Option<(Holder, Epoch, Vec<u16>)> {
 pub(super) struct IngestorSnapshot<'a> {
     pub(super) ingestor: &'a str,
     pub(super) tally: Tally,
-    pub(super) in_force: Option<SpecDigest>,
+    pub(super) current_spec: Option<SpecDigest>,
     pub(super) is_deleted: bool,
 }
 
 /// Encodes an Ingestor's counters, then a byte of flags (1: deleted, 2: has a spec), then the spec's digest.
 pub(super) fn put_snapshot(out: &mut Vec<u8>, snapshot: &IngestorSnapshot<'_>) {
-    put_bytes(out, snapshot.ingestor.as_bytes());
+    put_prefixed(out, snapshot.ingestor.as_bytes());
     let tally = &snapshot.tally;
     let items = &tally.items;
     for count in [
@@ -225,8 +227,15 @@ pub(super) fn put_snapshot(out: &mut Vec<u8>, snapshot: &IngestorSnapshot<'_>) {
             .map_or(i64::MIN, |at| at.0)
             .to_le_bytes(),
     );
-    out.push(u8::from(snapshot.is_deleted) | if snapshot.in_force.is_some() { 2 } else { 0 });
-    if let Some(digest) = snapshot.in_force {
+    out.push(
+        u8::from(snapshot.is_deleted)
+            | if snapshot.current_spec.is_some() {
+                2
+            } else {
+                0
+            },
+    );
+    if let Some(digest) = snapshot.current_spec {
         out.extend_from_slice(&digest.0);
     }
 }
@@ -234,7 +243,7 @@ pub(super) fn put_snapshot(out: &mut Vec<u8>, snapshot: &IngestorSnapshot<'_>) {
 /// Decodes an Ingestor's counters, a byte of flags (1: deleted, 2: has a spec), and the spec's digest. A time of
 /// `i64::MIN` means that no event was accepted yet.
 pub(super) fn read_snapshot(payload: &[u8]) -> Option<IngestorSnapshot<'_>> {
-    let mut fields = Fields(payload);
+    let mut fields = FieldReader(payload);
     let ingestor = fields.text()?;
     let tally = Tally {
         requests: fields.u64()?,
@@ -258,7 +267,7 @@ pub(super) fn read_snapshot(payload: &[u8]) -> Option<IngestorSnapshot<'_>> {
             .map(|at| Some(at).filter(|at| at.0 != i64::MIN))?,
     };
     let flags = fields.u8()?;
-    let in_force = if flags & 2 == 0 {
+    let current_spec = if flags & 2 == 0 {
         None
     } else {
         Some(SpecDigest(fields.array()?))
@@ -266,12 +275,12 @@ pub(super) fn read_snapshot(payload: &[u8]) -> Option<IngestorSnapshot<'_>> {
     Some(IngestorSnapshot {
         ingestor,
         tally,
-        in_force,
+        current_spec,
         is_deleted: flags & 1 != 0,
     })
 }
 
 /// Decodes the entry for a deleted Ingestor into its UID.
-pub(super) fn read_forget(payload: &[u8]) -> Option<&str> {
+pub(super) fn read_deletion(payload: &[u8]) -> Option<&str> {
     std::str::from_utf8(payload).ok()
 }

@@ -17,9 +17,9 @@
 
 use base::LogId;
 
-pub(super) const SEGMENT_HEADER: usize = 64;
-pub(super) const BATCH_HEADER: usize = 40;
-pub(super) const ENTRY_HEADER: usize = 24;
+pub(super) const SEGMENT_HEADER_LEN: usize = 64;
+pub(super) const BATCH_HEADER_LEN: usize = 40;
+pub(super) const ENTRY_HEADER_LEN: usize = 24;
 
 /// Version of the journal's file format that this build reads and writes.
 pub(super) const FORMAT: u8 = 1;
@@ -79,53 +79,53 @@ pub(super) struct BatchHeader {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum EntryKind {
     Event,
     /// An event that was written again to free disk space. It was counted when it first came.
-    CarriedEvent,
+    CopiedEvent,
     Spec,
     Commit,
-    Epochs,
+    Claim,
     Key,
-    Letter,
-    Tally,
-    Forget,
+    DeadLetters,
+    Snapshot,
+    Deletion,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct EntryHeader {
     /// Length of the entry's payload in bytes.
     pub(super) len: u32,
-    pub(super) kind: Kind,
+    pub(super) kind: EntryKind,
     pub(super) position: u64,
     pub(super) payload_crc: u32,
 }
 
-impl Kind {
+impl EntryKind {
     const ALL: [Self; 9] = [
         Self::Event,
-        Self::CarriedEvent,
+        Self::CopiedEvent,
         Self::Spec,
         Self::Commit,
-        Self::Epochs,
+        Self::Claim,
         Self::Key,
-        Self::Letter,
-        Self::Tally,
-        Self::Forget,
+        Self::DeadLetters,
+        Self::Snapshot,
+        Self::Deletion,
     ];
 
     /// Returns the number that stands for the entry's kind on disk.
     pub(super) const fn code(self) -> u8 {
         match self {
             Self::Event => 1,
-            Self::CarriedEvent => 2,
+            Self::CopiedEvent => 2,
             Self::Spec => 3,
             Self::Commit => 4,
-            Self::Epochs => 5,
+            Self::Claim => 5,
             Self::Key => 6,
-            Self::Letter => 7,
-            Self::Tally => 8,
-            Self::Forget => 9,
+            Self::DeadLetters => 7,
+            Self::Snapshot => 8,
+            Self::Deletion => 9,
         }
     }
 
@@ -136,9 +136,9 @@ impl Kind {
 
 /// Initial value of every checksum in a journal. It follows from the journal's random salt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Seed(u32);
+pub(super) struct CrcSeed(u32);
 
-impl Seed {
+impl CrcSeed {
     /// Returns the initial value of a journal's header checksums, derived from its random salt.
     pub(super) fn for_log(salt: u64) -> Self {
         Self(crc32c::crc32c(&salt.to_le_bytes()))
@@ -161,8 +161,8 @@ fn array_at<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
 }
 
 impl SegmentHeader {
-    pub(super) fn encode(&self) -> [u8; SEGMENT_HEADER] {
-        let mut out = [0; SEGMENT_HEADER];
+    pub(super) fn encode(&self) -> [u8; SEGMENT_HEADER_LEN] {
+        let mut out = [0; SEGMENT_HEADER_LEN];
         put_at(&mut out, 0, SEGMENT_MAGIC);
         put_at(&mut out, 8, self.log.0.to_le_bytes());
         put_at(&mut out, 12, self.id.to_le_bytes());
@@ -212,8 +212,8 @@ impl SegmentHeader {
 }
 
 impl BatchHeader {
-    pub(super) fn encode(&self, seed: Seed, segment: SegmentId) -> [u8; BATCH_HEADER] {
-        let mut out = [0; BATCH_HEADER];
+    pub(super) fn encode(&self, seed: CrcSeed, segment: SegmentId) -> [u8; BATCH_HEADER_LEN] {
+        let mut out = [0; BATCH_HEADER_LEN];
         put_at(&mut out, 0, BATCH_MAGIC.to_le_bytes());
         put_at(&mut out, 4, self.len.to_le_bytes());
         put_at(&mut out, 8, self.count.to_le_bytes());
@@ -226,7 +226,7 @@ impl BatchHeader {
         out
     }
 
-    pub(super) fn decode(bytes: &[u8], seed: Seed, segment: SegmentId) -> Option<Self> {
+    pub(super) fn decode(bytes: &[u8], seed: CrcSeed, segment: SegmentId) -> Option<Self> {
         if array_at(bytes, 0)? != BATCH_MAGIC.to_le_bytes() {
             return None;
         }
@@ -245,8 +245,8 @@ impl BatchHeader {
 }
 
 impl EntryHeader {
-    pub(super) fn encode(&self, seed: Seed) -> [u8; ENTRY_HEADER] {
-        let mut out = [0; ENTRY_HEADER];
+    pub(super) fn encode(&self, seed: CrcSeed) -> [u8; ENTRY_HEADER_LEN] {
+        let mut out = [0; ENTRY_HEADER_LEN];
         put_at(&mut out, 0, self.len.to_le_bytes());
         put_at(&mut out, 4, [self.kind.code()]);
         put_at(&mut out, 8, self.position.to_le_bytes());
@@ -256,7 +256,7 @@ impl EntryHeader {
         out
     }
 
-    pub(super) fn decode(bytes: &[u8], seed: Seed) -> Option<Self> {
+    pub(super) fn decode(bytes: &[u8], seed: CrcSeed) -> Option<Self> {
         let crc = u32::from_le_bytes(array_at(bytes, 20)?);
         if crc32c::crc32c_append(seed.0, bytes.get(..20)?) != crc {
             return None;
@@ -264,7 +264,7 @@ impl EntryHeader {
         let [code] = array_at(bytes, 4)?;
         Some(Self {
             len: u32::from_le_bytes(array_at(bytes, 0)?),
-            kind: Kind::from_code(code)?,
+            kind: EntryKind::from_code(code)?,
             position: u64::from_le_bytes(array_at(bytes, 8)?),
             payload_crc: u32::from_le_bytes(array_at(bytes, 16)?),
         })
@@ -272,18 +272,18 @@ impl EntryHeader {
 }
 
 /// Reads an entry of the journal, and checks its header and payload.
-pub(super) fn decode_entry(bytes: &[u8], seed: Seed) -> Option<(EntryHeader, &[u8])> {
+pub(super) fn decode_entry(bytes: &[u8], seed: CrcSeed) -> Option<(EntryHeader, &[u8])> {
     let header = EntryHeader::decode(bytes, seed)?;
-    let end = ENTRY_HEADER + usize::try_from(header.len).ok()?;
-    let payload = bytes.get(ENTRY_HEADER..end)?;
+    let end = ENTRY_HEADER_LEN + usize::try_from(header.len).ok()?;
+    let payload = bytes.get(ENTRY_HEADER_LEN..end)?;
     (crc32c::crc32c(payload) == header.payload_crc).then_some((header, payload))
 }
 
 /// Appends an entry of the journal to `out` and returns its length, header included.
 pub(super) fn push_entry(
     out: &mut Vec<u8>,
-    seed: Seed,
-    kind: Kind,
+    seed: CrcSeed,
+    kind: EntryKind,
     position: u64,
     payload: &[u8],
     payload_crc: u32,
@@ -309,7 +309,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn headers_round_trip_and_detect_bit_flips(salt: u64, id in 1..u32::MAX, len: u32, at in 0_usize..(SEGMENT_HEADER - 1) * 8) {
+        fn headers_round_trip_and_detect_bit_flips(salt: u64, id in 1..u32::MAX, len: u32, at in 0_usize..(SEGMENT_HEADER_LEN - 1) * 8) {
             let header = SegmentHeader {
                 log: LogId(7),
                 salt,
@@ -322,20 +322,20 @@ mod tests {
             bytes[at / 8] ^= 1 << (at % 8);
             prop_assert_eq!(SegmentHeader::decode(&bytes), None);
 
-            let seed = Seed::for_log(salt);
+            let seed = CrcSeed::for_log(salt);
             let batch = BatchHeader { len, count: 3, is_snapshot: false, durable_len: 5, written_at: -1 };
             let mut bytes = batch.encode(seed, id);
             prop_assert_eq!(BatchHeader::decode(&bytes, seed, id), Some(batch));
             prop_assert_eq!(BatchHeader::decode(&bytes, seed, id ^ 1), None);
-            bytes[at % BATCH_HEADER] ^= 0x10;
+            bytes[at % BATCH_HEADER_LEN] ^= 0x10;
             prop_assert_eq!(BatchHeader::decode(&bytes, seed, id), None);
         }
 
         #[test]
         fn entry_round_trips_and_detects_bit_flips(payload in proptest::collection::vec(any::<u8>(), 0..64), at: usize) {
-            let seed = Seed::for_log(1);
+            let seed = CrcSeed::for_log(1);
             let mut bytes = Vec::new();
-            push_entry(&mut bytes, seed, Kind::Event, 5, &payload, crc32c::crc32c(&payload));
+            push_entry(&mut bytes, seed, EntryKind::Event, 5, &payload, crc32c::crc32c(&payload));
             let (header, read) = decode_entry(&bytes, seed).unwrap();
             prop_assert_eq!((header.position, read), (5, payload.as_slice()));
             let at = at % (bytes.len() * 8);

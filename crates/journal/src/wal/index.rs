@@ -9,8 +9,8 @@ use std::{
 use hashbrown::DefaultHashBuilder;
 
 use super::{
-    entry::{self, PlainEnd, StoredOrigin},
-    format::{ENTRY_HEADER, EntryLocation, SegmentId},
+    entry::{self, OutcomeSummary, StoredOrigin},
+    format::{ENTRY_HEADER_LEN, EntryLocation, SegmentId},
     options::Options,
 };
 use crate::{End, Items, Tally, changes::Changes};
@@ -30,8 +30,8 @@ mod tally;
 mod tenants;
 
 use keys::{KeySlot, Keys, NewKey};
-use queue::{Queue, Slot};
-use tally::count_end;
+use queue::{Queue, QueuedEvent};
+use tally::count_outcome;
 use tenants::Tenants;
 
 /// A map whose keys no sender of events can choose, so that they need no slow hash that resists attacks.
@@ -48,7 +48,7 @@ pub(super) struct Ingestor {
     pub(super) bucket: Bucket,
     pub(super) tally: Tally,
     pub(super) queue: Queue,
-    pub(super) in_force: Option<u32>,
+    pub(super) current_spec: Option<u32>,
     pub(super) is_deleted: bool,
     pub(super) letter_entries: u32,
 }
@@ -70,12 +70,12 @@ pub(super) struct Spec {
 
 /// Dead letters of one event: one for each item of the event that could not be processed.
 #[derive(Clone, Debug)]
-pub(super) struct Letters {
+pub(super) struct DeadLetters {
     pub(super) location: EntryLocation,
     pub(super) failed_at: Millis,
     pub(super) ingestor: u32,
     /// For each dead letter, the index of its item in the event, and whether it was replayed.
-    pub(super) items: Vec<(u32, bool)>,
+    pub(super) replayed_by_item: Vec<(u32, bool)>,
     /// If the event was itself created by a replay: position of the earlier event whose dead letter was replayed.
     pub(super) replay_of: Option<u64>,
 }
@@ -99,32 +99,32 @@ pub(super) struct NewRecord {
     pub(super) key: Option<RecordKey>,
     pub(super) location: EntryLocation,
     /// True if the event is a copy from an old segment, which the event counts contain already.
-    pub(super) is_carried: bool,
+    pub(super) is_copy: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RecordKey {
     pub(super) hash: base::KeyHash,
     pub(super) window_ms: u64,
-    pub(super) payload: [u8; 16],
-    pub(super) compact_bytes: u32,
+    pub(super) digest_prefix: [u8; 16],
+    pub(super) disk_bytes: u32,
 }
 
 #[derive(Debug)]
 pub(super) struct Index {
     log: LogId,
     pub(super) ingestors: Vec<Ingestor>,
-    numbers: FastMap<IngestorUid, u32>,
+    ingestor_ids: FastMap<IngestorUid, u32>,
     /// Ingestors whose event counts may have changed, by their indexes in `ingestors`.
     changed_tallies: Changes<u32>,
     pub(super) specs: Vec<Option<Spec>>,
     /// Indexes of the free places in `specs`. New decision specs are put there first.
-    free_specs: Vec<u32>,
-    spec_numbers: FastMap<SpecDigest, u32>,
+    free_spec_ids: Vec<u32>,
+    spec_ids: FastMap<SpecDigest, u32>,
     pub(super) keys: Keys,
     pub(super) tenants: Tenants,
-    pub(super) letters: BTreeMap<u64, Letters>,
-    letter_order: BTreeSet<(Millis, u64)>,
+    pub(super) dead_letters: BTreeMap<u64, DeadLetters>,
+    letters_by_age: BTreeSet<(Millis, u64)>,
     pub(super) letter_bytes: u64,
     pub(super) letter_count: u64,
     pub(super) letters_evicted: u64,
@@ -142,15 +142,15 @@ impl Index {
         Self {
             log,
             ingestors: Vec::new(),
-            numbers: FastMap::default(),
+            ingestor_ids: FastMap::default(),
             changed_tallies: Changes::default(),
             specs: Vec::new(),
-            free_specs: Vec::new(),
-            spec_numbers: FastMap::default(),
+            free_spec_ids: Vec::new(),
+            spec_ids: FastMap::default(),
             keys: Keys::new(options.keys, options.keys_per_ingestor),
             tenants: Tenants::default(),
-            letters: BTreeMap::new(),
-            letter_order: BTreeSet::new(),
+            dead_letters: BTreeMap::new(),
+            letters_by_age: BTreeSet::new(),
             letter_bytes: 0,
             letter_count: 0,
             letters_evicted: 0,
@@ -166,47 +166,47 @@ impl Index {
 
     // === Ingestors ===
 
-    pub(super) fn number_of(&self, uid: &IngestorUid) -> Option<u32> {
-        self.numbers.get(uid).copied()
+    pub(super) fn ingestor_id(&self, uid: &IngestorUid) -> Option<u32> {
+        self.ingestor_ids.get(uid).copied()
     }
 
     /// Returns an Ingestor's id, which is its index in `ingestors`. Adds the Ingestor if it is unknown.
-    pub(super) fn number_or_insert(&mut self, uid: &IngestorUid) -> u32 {
-        if let Some(number) = self.numbers.get(uid) {
-            return *number;
+    pub(super) fn intern_ingestor(&mut self, uid: &IngestorUid) -> u32 {
+        if let Some(ingestor_id) = self.ingestor_ids.get(uid) {
+            return *ingestor_id;
         }
-        let number = u32::try_from(self.ingestors.len()).unwrap_or(u32::MAX);
+        let ingestor_id = u32::try_from(self.ingestors.len()).unwrap_or(u32::MAX);
         self.ingestors.push(Ingestor {
             uid: uid.clone(),
             bucket: Bucket::of(uid),
             tally: Tally::default(),
             queue: Queue::default(),
-            in_force: None,
+            current_spec: None,
             is_deleted: false,
             letter_entries: 0,
         });
-        self.numbers.insert(uid.clone(), number);
-        number
+        self.ingestor_ids.insert(uid.clone(), ingestor_id);
+        ingestor_id
     }
 
-    pub(super) fn number_by_name(&mut self, uid: &str) -> u32 {
-        self.number_or_insert(&IngestorUid(uid.into()))
+    pub(super) fn intern_uid(&mut self, uid: &str) -> u32 {
+        self.intern_ingestor(&IngestorUid(uid.into()))
     }
 
-    pub(super) fn ingestor(&self, number: u32) -> Option<&Ingestor> {
-        self.ingestors.get(usize::try_from(number).ok()?)
+    pub(super) fn ingestor(&self, ingestor_id: u32) -> Option<&Ingestor> {
+        self.ingestors.get(usize::try_from(ingestor_id).ok()?)
     }
 
     /// Returns an Ingestor for modification, and marks its event counts as changed for [`Index::tallies_since`].
-    pub(super) fn ingestor_mut(&mut self, number: u32) -> Option<&mut Ingestor> {
-        let ingestor = self.ingestors.get_mut(usize::try_from(number).ok()?)?;
-        self.changed_tallies.note(&number);
+    pub(super) fn ingestor_mut(&mut self, ingestor_id: u32) -> Option<&mut Ingestor> {
+        let ingestor = self.ingestors.get_mut(usize::try_from(ingestor_id).ok()?)?;
+        self.changed_tallies.note(&ingestor_id);
         Some(ingestor)
     }
 
     /// Returns the unfinished event at `position` in an Ingestor's queue.
-    pub(super) fn queued(&self, number: u32, position: u64) -> Option<Slot> {
-        self.ingestor(number)?.queue.get(position).copied()
+    pub(super) fn queued_event(&self, ingestor_id: u32, position: u64) -> Option<QueuedEvent> {
+        self.ingestor(ingestor_id)?.queue.get(position).copied()
     }
 
     // === Live bytes ===
@@ -234,7 +234,7 @@ impl Index {
 
     /// Adds a durable event to its Ingestor's queue, counts it, and remembers its idempotency key.
     pub(super) fn add_record(&mut self, record: &NewRecord) {
-        if let Some(slot) = self.queued(record.ingestor, record.position) {
+        if let Some(slot) = self.queued_event(record.ingestor, record.position) {
             // The event is queued already: this entry is a copy that trimming made, and the original still exists.
             self.relocate_record(record.ingestor, record.position, &slot, record.location);
             return;
@@ -244,7 +244,7 @@ impl Index {
         let Some(ingestor) = self.ingestor_mut(record.ingestor) else {
             return;
         };
-        ingestor.queue.push(Slot {
+        ingestor.queue.push(QueuedEvent {
             position: record.position,
             accepted_at: record.accepted_at,
             location,
@@ -252,7 +252,7 @@ impl Index {
         });
         let tally = &mut ingestor.tally;
         tally.backlog_bytes += u64::from(location.len);
-        if !record.is_carried {
+        if !record.is_copy {
             match record.origin {
                 StoredOrigin::Request => {
                     tally.requests += 1;
@@ -269,14 +269,14 @@ impl Index {
         if let Some(key) = &record.key {
             self.add_key(&NewKey {
                 hash: key.hash,
-                payload: key.payload,
+                digest_prefix: key.digest_prefix,
                 position: record.position,
                 accepted_at: record.accepted_at,
                 window_ms: key.window_ms,
                 ingestor: record.ingestor,
                 location,
-                compact_bytes: key.compact_bytes,
-                end: None,
+                disk_bytes: key.disk_bytes,
+                outcome: None,
             });
         }
     }
@@ -284,14 +284,14 @@ impl Index {
     /// Records that the unfinished event `slot` was copied to `location`.
     fn relocate_record(
         &mut self,
-        number: u32,
+        ingestor_id: u32,
         position: u64,
-        slot: &Slot,
+        slot: &QueuedEvent,
         location: EntryLocation,
     ) {
         self.remove_live(slot.location.segment, slot.location.len);
         self.add_live(location.segment, location.len);
-        if let Some(ingestor) = self.ingestor_mut(number) {
+        if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
             ingestor.queue.relocate(position, location);
         }
         if self.keys.is_unfinished(position) {
@@ -301,45 +301,45 @@ impl Index {
 
     /// Removes a processed event from its queue, and counts its outcome. Returns false and changes nothing if the event
     /// isn't queued.
-    pub(super) fn end_record(&mut self, number: u32, ended: &PlainEnd) -> bool {
-        let Some(slot) = self.remove_from_queue(number, ended.position) else {
+    pub(super) fn finish_record(&mut self, ingestor_id: u32, outcome: &OutcomeSummary) -> bool {
+        let Some(slot) = self.remove_from_queue(ingestor_id, outcome.position) else {
             return false;
         };
-        if let Some(ingestor) = self.ingestor_mut(number) {
-            count_end(&mut ingestor.tally, ended.end, &ended.items);
+        if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
+            count_outcome(&mut ingestor.tally, outcome.end, &outcome.items);
         }
-        self.end_key(slot.position, ended.end, ended.items);
+        self.set_key_outcome(slot.position, outcome.end, outcome.items);
         true
     }
 
     /// Applies an event's outcome while the journal is read at start. The outcome is counted even if trimming has
     /// removed the event itself. Nothing is counted twice, because a journal holds only one outcome of each event.
-    pub(super) fn recover_end(&mut self, number: u32, ended: &PlainEnd) {
-        if !self.end_record(number, ended) {
-            if let Some(ingestor) = self.ingestor_mut(number) {
-                count_end(&mut ingestor.tally, ended.end, &ended.items);
+    pub(super) fn recover_outcome(&mut self, ingestor_id: u32, outcome: &OutcomeSummary) {
+        if !self.finish_record(ingestor_id, outcome) {
+            if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
+                count_outcome(&mut ingestor.tally, outcome.end, &outcome.items);
             }
-            self.end_key(ended.position, ended.end, ended.items);
+            self.set_key_outcome(outcome.position, outcome.end, outcome.items);
         }
     }
 
     /// Stores an event's outcome with its idempotency key, if it has one. From then on the key counts as a live entry
     /// of its own, because the event no longer does.
-    fn end_key(&mut self, position: u64, end: End, items: Items) {
+    fn set_key_outcome(&mut self, position: u64, outcome: End, items: Items) {
         if self.keys.is_unfinished(position)
-            && let Some(key) = self.keys.set_end(position, end, items)
+            && let Some(key) = self.keys.set_outcome(position, outcome, items)
         {
-            self.add_live(key.location.segment, key.compact_bytes);
+            self.add_live(key.location.segment, key.disk_bytes);
         }
     }
 
     /// Counts an event that can't be read as damaged and takes it out of its queue, so that nobody waits for it.
-    pub(super) fn mark_damaged(&mut self, number: u32, position: u64) {
-        if self.remove_from_queue(number, position).is_none() {
+    pub(super) fn mark_damaged(&mut self, ingestor_id: u32, position: u64) {
+        if self.remove_from_queue(ingestor_id, position).is_none() {
             return;
         }
         self.damaged += 1;
-        if let Some(ingestor) = self.ingestor_mut(number) {
+        if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
             ingestor.tally.damaged += 1;
         }
         // If the key stayed, repeated deliveries would be answered with a record that is lost.
@@ -347,8 +347,8 @@ impl Index {
     }
 
     /// Takes an event out of its Ingestor's queue, and releases its disk space and its decision spec.
-    fn remove_from_queue(&mut self, number: u32, position: u64) -> Option<Slot> {
-        let ingestor = self.ingestor_mut(number)?;
+    fn remove_from_queue(&mut self, ingestor_id: u32, position: u64) -> Option<QueuedEvent> {
+        let ingestor = self.ingestor_mut(ingestor_id)?;
         let slot = ingestor.queue.finish(position)?;
         let location = slot.location;
         let backlog_bytes = &mut ingestor.tally.backlog_bytes;
@@ -368,43 +368,43 @@ impl Index {
     pub(super) fn add_key(&mut self, key: &NewKey) {
         if let Some(existing) = self.keys.by_position(key.position).copied() {
             // The key is known already: this entry is a copy that trimming made.
-            if existing.is_ended() {
-                self.remove_live(existing.location.segment, existing.compact_bytes);
-                self.add_live(key.location.segment, existing.compact_bytes);
-            } else if let Some((end, items)) = key.end {
-                self.keys.set_end(key.position, end, items);
-                self.add_live(key.location.segment, existing.compact_bytes);
+            if existing.has_outcome() {
+                self.remove_live(existing.location.segment, existing.disk_bytes);
+                self.add_live(key.location.segment, existing.disk_bytes);
+            } else if let Some((end, items)) = key.outcome {
+                self.keys.set_outcome(key.position, end, items);
+                self.add_live(key.location.segment, existing.disk_bytes);
             }
             self.keys.relocate(key.position, key.location);
             return;
         }
         if let Some(replaced) = self.keys.insert(key) {
-            self.release_key(&replaced);
+            self.release_key_space(&replaced);
         }
-        if key.end.is_some() && self.keys.by_position(key.position).is_some() {
-            self.add_live(key.location.segment, key.compact_bytes);
+        if key.outcome.is_some() && self.keys.by_position(key.position).is_some() {
+            self.add_live(key.location.segment, key.disk_bytes);
         }
     }
 
     /// Forgets an idempotency key whose entry on disk can't be read.
     pub(super) fn forget_key(&mut self, position: u64) {
         if let Some(key) = self.keys.forget(position) {
-            self.release_key(&key);
+            self.release_key_space(&key);
         }
     }
 
     /// Releases the disk space of a removed idempotency key. The key of an unfinished event has none of its own.
-    fn release_key(&mut self, key: &KeySlot) {
-        if key.is_ended() {
-            self.remove_live(key.location.segment, key.compact_bytes);
+    fn release_key_space(&mut self, key: &KeySlot) {
+        if key.has_outcome() {
+            self.remove_live(key.location.segment, key.disk_bytes);
         }
     }
 
     /// Drops the oldest idempotency keys while this Ingestor or the whole journal has too many. Must not be called
     /// during recovery until the keys are sorted.
-    pub(super) fn evict_excess_keys(&mut self, number: u32) {
-        while let Some(evicted) = self.keys.pop_excess(number, &self.tenants) {
-            self.release_key(&evicted);
+    pub(super) fn evict_excess_keys(&mut self, ingestor_id: u32) {
+        while let Some(evicted) = self.keys.pop_excess(ingestor_id, &self.tenants) {
+            self.release_key_space(&evicted);
         }
     }
 
@@ -413,13 +413,13 @@ impl Index {
     /// Drops idempotency keys, dead letters and decision specs that are too old, and tenants without Ingestors.
     pub(super) fn expire(&mut self, now: Millis) {
         let ingestors = &self.ingestors;
-        self.tenants.retain(|number| {
-            let index = usize::try_from(number).unwrap_or(usize::MAX);
-            !ingestors.get(index).is_none_or(Ingestor::is_gone)
+        self.tenants.retain(|ingestor_id| {
+            let index = usize::try_from(ingestor_id).unwrap_or(usize::MAX);
+            !ingestors.get(index).is_none_or(Ingestor::is_obsolete)
         });
-        for number in self.keys.ingestors() {
-            while let Some(expired) = self.keys.pop_expired(number, now) {
-                self.release_key(&expired);
+        for ingestor_id in self.keys.ingestor_ids() {
+            while let Some(expired) = self.keys.pop_expired(ingestor_id, now) {
+                self.release_key_space(&expired);
             }
         }
         self.evict_excess_letters(now);
@@ -431,8 +431,8 @@ impl Index {
             let slot = self.specs.get_mut(index);
             if let Some(spec) = slot.and_then(|slot| slot.take_if(is_unused)) {
                 self.remove_live(spec.location.segment, spec.location.len);
-                self.spec_numbers.remove(&spec.digest);
-                self.free_specs.extend(u32::try_from(index).ok());
+                self.spec_ids.remove(&spec.digest);
+                self.free_spec_ids.extend(u32::try_from(index).ok());
             }
         }
     }
@@ -448,7 +448,7 @@ pub(super) fn to_u64(len: usize) -> u64 {
 }
 
 /// Returns how many bytes an idempotency key takes on disk after its event was removed from the journal.
-pub(super) fn key_size(ingestor: &str, event_id: &str) -> u32 {
-    let size = ENTRY_HEADER + entry::COMPACT_KEY_FIXED + ingestor.len() + event_id.len();
+pub(super) fn key_disk_bytes(ingestor: &str, event_id: &str) -> u32 {
+    let size = ENTRY_HEADER_LEN + entry::COMPACT_KEY_FIXED + ingestor.len() + event_id.len();
     u32::try_from(size).unwrap_or(u32::MAX)
 }

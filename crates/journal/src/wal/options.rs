@@ -143,7 +143,7 @@ impl Options {
     /// Returns how many bytes of events one group commit takes; further events wait for the next one. It is half a
     /// segment, so that a segment never grows much beyond its size, and at most 16 MiB, so that memory stays
     /// bounded.
-    pub(super) fn stage_bytes(&self) -> usize {
+    pub(super) fn max_staged_bytes(&self) -> usize {
         usize::try_from((self.segment_bytes / 2).min(16 * MIB)).unwrap_or(usize::MAX)
     }
 
@@ -156,7 +156,7 @@ impl Options {
     /// Returns how many bytes of the journal may be taken by entries that are still needed. Beyond that, new events
     /// are refused. An eighth of the space is left free, because needed entries must be copied out of an old file
     /// before it can be removed.
-    pub(super) fn live_limit(&self) -> u64 {
+    pub(super) fn max_live_bytes(&self) -> u64 {
         self.total_bytes.saturating_sub(2 * self.segment_bytes) / 8 * 7
     }
 

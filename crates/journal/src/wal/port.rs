@@ -9,7 +9,7 @@ use super::{
     engine::lock,
     index::Ingestor,
     read,
-    stage::{Admission, Prepared},
+    stage::{Admission, EncodedEvent},
     subscription,
 };
 use crate::{
@@ -23,7 +23,7 @@ use crate::{
 
 impl Log for Wal {
     fn log(&self) -> LogId {
-        self.engine.log
+        self.engine.log_id
     }
 
     fn put_spec(
@@ -54,10 +54,10 @@ impl Log for Wal {
     ) -> BoxFuture<'static, Result<Appended, AppendError>> {
         let headers = headers.iter().map(|(name, value)| (*name, &**value));
         // The flag `force` (`true`) matters only for replays of dead letters.
-        let prepared = Prepared::new(&event, headers, true, self.engine.options.record_bytes);
-        let admitted = prepared.and_then(|prepared| {
-            let admission = self.engine.admit(&prepared)?;
-            Ok((prepared, admission))
+        let encoded = EncodedEvent::new(&event, headers, true, self.engine.options.record_bytes);
+        let admitted = encoded.and_then(|encoded| {
+            let admission = self.engine.admit(&encoded)?;
+            Ok((encoded, admission))
         });
         match admitted {
             Err(error) => future::ready(Err(error)).boxed(),
@@ -67,14 +67,14 @@ impl Log for Wal {
                 Ok(Appended::Accepted(id))
             }
             .boxed(),
-            Ok((prepared, admission)) => {
-                async move { self.append_prepared(prepared, admission).await }.boxed()
+            Ok((encoded, admission)) => {
+                async move { self.finish_append(encoded, admission).await }.boxed()
             }
         }
     }
 
     fn remembers(&self, ingestor: &IngestorUid, key: &KeyHash, now: Millis) -> bool {
-        self.engine.remembers(ingestor, key, now)
+        self.engine.knows_key(ingestor, key, now)
     }
 
     fn subscribe(&self, holder: Holder) -> Result<Arc<dyn Subscription>, SubscriptionError> {
@@ -86,7 +86,7 @@ impl Log for Wal {
     }
 
     fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<Ended>> {
-        self.wait_for_end(record).boxed()
+        self.wait_for_outcome(record).boxed()
     }
 
     fn stats(&self) -> Stats {
@@ -104,7 +104,7 @@ impl Log for Wal {
             let thread = lock(&self.committer).take();
             let finish = move || committer::finish(&engine, thread);
             // `stop` below closes the journal even if the runtime shut down before `finish` ran.
-            let _finished: Option<()> = read::off_thread(finish).await;
+            let _finished: Option<()> = read::run_blocking(finish).await;
             self.stop();
         }
         .boxed()
@@ -114,8 +114,8 @@ impl Log for Wal {
 impl Endpoints for Wal {
     fn tally(&self, ingestor: &IngestorUid) -> Tally {
         let state = self.engine.state();
-        let number = state.index.number_of(ingestor);
-        let known = number.and_then(|number| state.index.ingestor(number));
+        let ingestor_id = state.index.ingestor_id(ingestor);
+        let known = ingestor_id.and_then(|ingestor_id| state.index.ingestor(ingestor_id));
         known.map_or_else(Tally::default, Ingestor::current_tally)
     }
 
@@ -133,11 +133,11 @@ impl Endpoints for Wal {
         let engine = &self.engine;
         let state = engine.state();
         let limit = engine.options.share_bytes;
-        let Some(number) = state.index.number_of(ingestor) else {
+        let Some(ingestor_id) = state.index.ingestor_id(ingestor) else {
             return Share { used: 0, limit };
         };
-        let used = state.used_share(number);
-        let is_full = engine.is_reserved_for_others(&state, number, engine.room_bytes(&state));
+        let used = state.backlog_bytes(ingestor_id);
+        let is_full = engine.is_reserved_for_others(&state, ingestor_id, engine.free_bytes(&state));
         Share {
             used,
             limit: if is_full { used } else { limit },
@@ -154,23 +154,26 @@ impl Intake for Wal {
 impl Letters for Wal {
     fn letters(&self, after: Option<LetterId>, limit: usize) -> BoxFuture<'_, Vec<LetterSummary>> {
         let engine = Arc::clone(&self.engine);
-        read::off_thread(move || engine.list_letters(after, limit))
+        read::run_blocking(move || engine.list_dead_letters(after, limit))
             .map(Option::unwrap_or_default)
             .boxed()
     }
 
     fn letter(&self, id: LetterId) -> BoxFuture<'_, Option<DeadLetter>> {
         let engine = Arc::clone(&self.engine);
-        read::off_thread(move || engine.read_letter(id))
+        read::run_blocking(move || engine.read_dead_letter(id))
             .map(Option::flatten)
             .boxed()
     }
 
     fn unsettled(&self, record: RecordId) -> Vec<LetterId> {
-        if record.log != self.engine.log {
+        if record.log != self.engine.log_id {
             return Vec::new();
         }
-        self.engine.state().index.unsettled(record.position.0)
+        self.engine
+            .state()
+            .index
+            .unreplayed_letters(record.position.0)
     }
 
     fn replay(&self, event: Event, force: bool) -> BoxFuture<'_, Result<RecordId, AppendError>> {

@@ -9,7 +9,7 @@ use super::{
     disk::DiskFile,
     engine::Engine,
     entry,
-    format::{self, ENTRY_HEADER, EntryLocation, Kind, Seed},
+    format::{self, CrcSeed, ENTRY_HEADER_LEN, EntryKind, EntryLocation},
     stage::State,
 };
 use crate::{DeadLetter, EarlierDelivery, LetterSummary};
@@ -23,53 +23,53 @@ const READ_MAX: u64 = 1024 * 1024;
 
 /// Where the bytes of a journal entry come from. An open file stays readable after its removal.
 #[derive(Clone, Debug)]
-pub(super) enum Source {
+pub(super) enum EntrySource {
     Memory(Bytes),
     File(Arc<dyn DiskFile>, EntryLocation),
     Gone,
 }
 
 impl State {
-    pub(super) fn entry_source(&self, location: EntryLocation) -> Source {
+    pub(super) fn entry_source(&self, location: EntryLocation) -> EntrySource {
         if let Some(bytes) = self.cache.get(location) {
-            return Source::Memory(bytes);
+            return EntrySource::Memory(bytes);
         }
         match self.files.get(&location.segment) {
-            Some(file) => Source::File(Arc::clone(file), location),
-            None => Source::Gone,
+            Some(file) => EntrySource::File(Arc::clone(file), location),
+            None => EntrySource::Gone,
         }
     }
 }
 
 /// Result of reading an entry. `Damaged` means that the content is wrong; `Failed` is a disk error, which may pass.
 #[derive(Debug)]
-pub(super) enum Entry {
-    Payload(Kind, Bytes),
+pub(super) enum ReadResult {
+    Payload(EntryKind, Bytes),
     Damaged,
     Failed(io::Error),
 }
 
-fn verify_entry(bytes: &Bytes, seed: Seed) -> Entry {
+fn verify_entry(bytes: &Bytes, seed: CrcSeed) -> ReadResult {
     match format::decode_entry(bytes, seed) {
         Some((header, payload)) => {
-            let end = ENTRY_HEADER + payload.len();
-            Entry::Payload(header.kind, bytes.slice(ENTRY_HEADER..end))
+            let end = ENTRY_HEADER_LEN + payload.len();
+            ReadResult::Payload(header.kind, bytes.slice(ENTRY_HEADER_LEN..end))
         }
-        None => Entry::Damaged,
+        None => ReadResult::Damaged,
     }
 }
 
 /// Reads journal entries, and returns one result for each source, in order. Entries that are close together on disk are
 /// read with one call.
-pub(super) fn read_all(sources: &[Source], seed: Seed) -> Vec<Entry> {
+pub(super) fn read_all(sources: &[EntrySource], seed: CrcSeed) -> Vec<ReadResult> {
     let mut entries = Vec::with_capacity(sources.len());
     while let Some([source, following @ ..]) = sources.get(entries.len()..) {
         match source {
-            Source::Memory(bytes) => entries.push(verify_entry(bytes, seed)),
-            Source::Gone => entries.push(Entry::Damaged),
-            Source::File(file, first) => {
-                let run = run_of(*first, following);
-                entries.extend(read_run(file.as_ref(), &run, seed));
+            EntrySource::Memory(bytes) => entries.push(verify_entry(bytes, seed)),
+            EntrySource::Gone => entries.push(ReadResult::Damaged),
+            EntrySource::File(file, first) => {
+                let locations = adjacent_locations(*first, following);
+                entries.extend(read_adjacent(file.as_ref(), &locations, seed));
             }
         }
     }
@@ -78,11 +78,11 @@ pub(super) fn read_all(sources: &[Source], seed: Seed) -> Vec<Entry> {
 
 /// Returns `first` and the following locations that one read can cover: in the same segment, with gaps of at most
 /// `MAX_GAP`, and within `READ_MAX` bytes in all.
-fn run_of(first: EntryLocation, following: &[Source]) -> Vec<EntryLocation> {
+fn adjacent_locations(first: EntryLocation, following: &[EntrySource]) -> Vec<EntryLocation> {
     let mut end = first.offset.saturating_add(first.len);
-    let mut run = vec![first];
+    let mut locations = vec![first];
     for source in following {
-        let Source::File(_, location) = source else {
+        let EntrySource::File(_, location) = source else {
             break;
         };
         let is_near = location.segment == first.segment
@@ -94,39 +94,43 @@ fn run_of(first: EntryLocation, following: &[Source]) -> Vec<EntryLocation> {
             break;
         }
         end = location.offset.saturating_add(location.len);
-        run.push(*location);
+        locations.push(*location);
     }
-    run
+    locations
 }
 
 /// Reads neighbouring entries of `file` with one call, and returns a result for each.
-fn read_run(file: &dyn DiskFile, run: &[EntryLocation], seed: Seed) -> Vec<Entry> {
-    let start = run.first().map_or(0, |first| first.offset);
+fn read_adjacent(
+    file: &dyn DiskFile,
+    locations: &[EntryLocation],
+    seed: CrcSeed,
+) -> Vec<ReadResult> {
+    let start = locations.first().map_or(0, |first| first.offset);
     let range_of = |location: &EntryLocation| {
         let from = usize::try_from(location.offset - start).unwrap_or(usize::MAX);
         from..from.saturating_add(usize::try_from(location.len).unwrap_or(usize::MAX))
     };
-    let mut bytes = vec![0; run.last().map_or(0, |last| range_of(last).end)];
+    let mut bytes = vec![0; locations.last().map_or(0, |last| range_of(last).end)];
     match file.read_at(u64::from(start), &mut bytes) {
         Ok(count) => bytes.truncate(count),
         Err(error) => {
-            let failed = |_| Entry::Failed(io::Error::new(error.kind(), error.to_string()));
-            return run.iter().map(failed).collect();
+            let failed = |_| ReadResult::Failed(io::Error::new(error.kind(), error.to_string()));
+            return locations.iter().map(failed).collect();
         }
     }
     let bytes = Bytes::from(bytes);
     let verify = |range: Range<usize>| {
         if range.end > bytes.len() {
-            return Entry::Damaged;
+            return ReadResult::Damaged;
         }
         verify_entry(&bytes.slice(range), seed)
     };
-    run.iter().map(range_of).map(verify).collect()
+    locations.iter().map(range_of).map(verify).collect()
 }
 
 /// Runs work that may wait for the disk on a blocking thread, or right here if there is no runtime.
 /// Returns `None` if the runtime stopped first.
-pub(super) async fn off_thread<T: Send + 'static>(
+pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
     match tokio::runtime::Handle::try_current() {
@@ -136,26 +140,26 @@ pub(super) async fn off_thread<T: Send + 'static>(
 }
 
 /// Reads entries of the journal, on a blocking thread unless all are cached.
-pub(super) async fn read_off_thread(sources: Vec<Source>, seed: Seed) -> Vec<Entry> {
-    let is_cached = |source: &Source| matches!(source, Source::Memory(_));
+pub(super) async fn read_entries(sources: Vec<EntrySource>, seed: CrcSeed) -> Vec<ReadResult> {
+    let is_cached = |source: &EntrySource| matches!(source, EntrySource::Memory(_));
     if sources.iter().all(is_cached) {
         return read_all(&sources, seed);
     }
     let count = sources.len();
-    let failed = || Entry::Failed(io::Error::other("the reader was stopped"));
-    let entries = off_thread(move || read_all(&sources, seed)).await;
+    let failed = || ReadResult::Failed(io::Error::other("the reader was stopped"));
+    let entries = run_blocking(move || read_all(&sources, seed)).await;
     entries.unwrap_or_else(|| std::iter::repeat_with(failed).take(count).collect())
 }
 
-impl Entry {
+impl ReadResult {
     /// Decodes the details of an event's first delivery from its event entry or its idempotency key entry.
     pub(super) fn earlier_delivery(&self, record: RecordId) -> Option<EarlierDelivery> {
         let (event_id, spec, named) = match self {
-            Self::Payload(Kind::Event | Kind::CarriedEvent, payload) => {
+            Self::Payload(EntryKind::Event | EntryKind::CopiedEvent, payload) => {
                 let head = entry::read_event_head(payload)?;
                 (head.event_id, head.spec, head.named)
             }
-            Self::Payload(Kind::Key, payload) => {
+            Self::Payload(EntryKind::Key, payload) => {
                 let key = entry::read_key(payload)?;
                 (key.event_id, key.spec, key.named)
             }
@@ -173,33 +177,37 @@ impl Entry {
 impl Engine {
     /// Reads an event again that seemed damaged. If it still is, counts it as damaged and removes it from its queue.
     /// Returns true if the event is no longer queued, and false if it may still be readable.
-    pub(super) fn confirm_damaged(&self, number: u32, position: u64) -> bool {
+    pub(super) fn confirm_damaged(&self, ingestor_id: u32, position: u64) -> bool {
         let mut state = self.state();
-        let Some(slot) = state.index.queued(number, position) else {
+        let Some(slot) = state.index.queued_event(ingestor_id, position) else {
             return true;
         };
-        let reread = read_all(&[state.entry_source(slot.location)], self.seed);
+        let reread = read_all(&[state.entry_source(slot.location)], self.crc_seed);
         // Trimming may have moved the record since, or the disk may have recovered.
         let is_damaged = match reread.first() {
-            Some(Entry::Payload(_, payload)) => entry::read_event(payload).is_none(),
-            Some(Entry::Failed(_)) => false,
-            Some(Entry::Damaged) | None => true,
+            Some(ReadResult::Payload(_, payload)) => entry::read_event(payload).is_none(),
+            Some(ReadResult::Failed(_)) => false,
+            Some(ReadResult::Damaged) | None => true,
         };
         if is_damaged {
             warn!(position, "a record of the journal is damaged");
-            state.index.mark_damaged(number, position);
+            state.index.mark_damaged(ingestor_id, position);
         }
         is_damaged
     }
 
     /// Lists at most `limit` dead letters with an id above `after`. Only one event is in memory at a time.
-    pub(super) fn list_letters(&self, after: Option<LetterId>, limit: usize) -> Vec<LetterSummary> {
+    pub(super) fn list_dead_letters(
+        &self,
+        after: Option<LetterId>,
+        limit: usize,
+    ) -> Vec<LetterSummary> {
         let mut letters = Vec::new();
         let mut from = after.map_or(0, |after| after.record.position.0);
         while letters.len() < limit
-            && let Some(position) = self.next_letter(from)
+            && let Some(position) = self.next_letter_position(from)
         {
-            let stored = self.read_letters(position);
+            let stored = self.read_letters_of_event(position);
             let summaries = stored.and_then(|stored| stored.summaries());
             let is_after_cursor =
                 |letter: &LetterSummary| after.is_none_or(|after| letter.id > after);
@@ -211,33 +219,37 @@ impl Engine {
     }
 
     /// Returns the position of the first event with dead letters at or after `from`.
-    fn next_letter(&self, from: u64) -> Option<u64> {
+    fn next_letter_position(&self, from: u64) -> Option<u64> {
         let state = self.state();
-        let mut letters = state.index.letters.range(from..);
+        let mut letters = state.index.dead_letters.range(from..);
         letters.next().map(|(position, _)| *position)
     }
 
-    pub(super) fn read_letter(&self, id: LetterId) -> Option<DeadLetter> {
-        if id.record.log != self.log {
+    pub(super) fn read_dead_letter(&self, id: LetterId) -> Option<DeadLetter> {
+        if id.record.log != self.log_id {
             return None;
         }
-        self.read_letters(id.record.position.0)?.letter(id)
+        self.read_letters_of_event(id.record.position.0)?
+            .dead_letter(id)
     }
 
     /// Reads the dead letters of one event from the journal.
-    fn read_letters(&self, position: u64) -> Option<StoredLetters> {
+    fn read_letters_of_event(&self, position: u64) -> Option<StoredLetters> {
         let (source, items) = {
             let state = self.state();
-            let letters = state.index.letters.get(&position)?;
-            (state.entry_source(letters.location), letters.items.clone())
+            let letters = state.index.dead_letters.get(&position)?;
+            (
+                state.entry_source(letters.location),
+                letters.replayed_by_item.clone(),
+            )
         };
-        match read_all(&[source], self.seed).pop() {
-            Some(Entry::Payload(_, payload)) => Some(StoredLetters {
+        match read_all(&[source], self.crc_seed).pop() {
+            Some(ReadResult::Payload(_, payload)) => Some(StoredLetters {
                 record: self.record_id(position),
                 payload,
-                items,
+                replayed_by_item: items,
             }),
-            Some(Entry::Damaged | Entry::Failed(_)) | None => None,
+            Some(ReadResult::Damaged | ReadResult::Failed(_)) | None => None,
         }
     }
 }
@@ -247,7 +259,7 @@ struct StoredLetters {
     record: RecordId,
     payload: Bytes,
     /// For each dead letter, the index of its item in the event, and whether it was replayed.
-    items: Vec<(u32, bool)>,
+    replayed_by_item: Vec<(u32, bool)>,
 }
 
 impl StoredLetters {
@@ -259,12 +271,12 @@ impl StoredLetters {
     }
 
     fn is_replayed(&self, index: u32) -> bool {
-        self.items.contains(&(index, true))
+        self.replayed_by_item.contains(&(index, true))
     }
 
     fn summaries(&self) -> Option<Vec<LetterSummary>> {
-        let entry = entry::read_letter(&self.payload)?;
-        let (head, body_bytes) = entry::read_event_outline(entry.event)?;
+        let entry = entry::read_dead_letters(&self.payload)?;
+        let (head, body_bytes) = entry::read_head_and_body_len(entry.event)?;
         let ingestor = IngestorUid(head.ingestor.into());
         let event_id: Arc<str> = head.event_id.into();
         let summaries = entry.letters.into_iter().map(|(letter, _)| LetterSummary {
@@ -280,8 +292,8 @@ impl StoredLetters {
         Some(summaries.collect())
     }
 
-    fn letter(&self, id: LetterId) -> Option<DeadLetter> {
-        let entry = entry::read_letter(&self.payload)?;
+    fn dead_letter(&self, id: LetterId) -> Option<DeadLetter> {
+        let entry = entry::read_dead_letters(&self.payload)?;
         let mut letters = entry.letters.into_iter();
         let (letter, _) = letters.find(|(letter, _)| letter.index == id.index)?;
         Some(DeadLetter {

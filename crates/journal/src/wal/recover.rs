@@ -8,17 +8,17 @@ use tracing::{info, warn};
 
 use super::{
     disk::{Disk, DiskFile},
-    format::{self, FORMAT, SEGMENT_HEADER, Seed, SegmentEnd, SegmentHeader, SegmentId},
+    format::{self, CrcSeed, FORMAT, SEGMENT_HEADER_LEN, SegmentEnd, SegmentHeader, SegmentId},
     index::{Index, Segment, to_u64},
     options::Options,
-    scan::{Item, Scanner, durable_mark, holds_entries},
+    scan::{ScanItem, Scanner, has_more_than_snapshot, last_synced_offset},
 };
 use base::{LogId, Millis};
 
 #[cfg(feature = "testing")]
 use super::options::Mutant;
 
-use self::entries::apply;
+use self::entries::apply_entry;
 pub(super) use self::entries::{SPEC_IN_FORCE, digest_prefix};
 
 /// Error of a journal that can't be read at start. Nothing that it holds was changed.
@@ -63,7 +63,7 @@ pub(super) struct Recovered {
     pub(super) torn_bytes: u64,
 }
 
-struct Candidate {
+struct SegmentFile {
     file: Arc<dyn DiskFile>,
     header: Option<SegmentHeader>,
 }
@@ -89,18 +89,15 @@ pub(super) fn recover(
     now: Millis,
     new_identity: (LogId, u64),
 ) -> Result<Recovered, RecoverError> {
-    let candidates = open_segments(disk)?;
-    let next_segment = candidates.keys().next_back().map_or(1, |last| last + 1);
-    let newest = candidates
-        .values()
-        .rev()
-        .find_map(|candidate| candidate.header);
+    let found_files = open_segments(disk)?;
+    let next_segment = found_files.keys().next_back().map_or(1, |last| last + 1);
+    let newest = found_files.values().rev().find_map(|found| found.header);
     let Some(newest) = newest else {
-        return recover_empty(disk, options, candidates, next_segment, new_identity);
+        return recover_empty(disk, options, found_files, next_segment, new_identity);
     };
-    let seed = Seed::for_log(newest.salt);
-    check_single_log(&candidates, newest.log)?;
-    let chain = segment_chain(&candidates, newest, seed)?;
+    let seed = CrcSeed::for_log(newest.salt);
+    check_single_log(&found_files, newest.log)?;
+    let chain = segment_chain(&found_files, newest, seed)?;
     let mut reader = LogReader {
         index: Index::new(newest.log, options),
         seed,
@@ -125,10 +122,10 @@ pub(super) fn recover(
         files.insert(segment.id, Arc::clone(&segment.file));
     }
     reader.index.finish_recovery(now);
-    make_tails_durable(options, tails)?;
+    sync_tails(options, tails)?;
     disk.sync_dir()
         .map_err(disk_error("syncing the journal's directory"))?;
-    for id in candidates.keys().filter(|id| !files.contains_key(id)) {
+    for id in found_files.keys().filter(|id| !files.contains_key(id)) {
         info!(
             segment = id,
             "removing a segment that is not part of the log"
@@ -162,15 +159,11 @@ pub(super) fn recover(
 
 /// Checks that all segments in the directory belong to one journal.
 fn check_single_log(
-    candidates: &BTreeMap<SegmentId, Candidate>,
+    found_files: &BTreeMap<SegmentId, SegmentFile>,
     log: LogId,
 ) -> Result<(), RecoverError> {
-    let is_foreign =
-        |candidate: &Candidate| candidate.header.is_some_and(|header| header.log != log);
-    match candidates
-        .iter()
-        .find(|(_, candidate)| is_foreign(candidate))
-    {
+    let is_foreign = |found: &SegmentFile| found.header.is_some_and(|header| header.log != log);
+    match found_files.iter().find(|(_, found)| is_foreign(found)) {
         Some((id, _)) => Err(RecoverError::Mixed {
             file: format::file_name(*id),
         }),
@@ -179,8 +172,8 @@ fn check_single_log(
 }
 
 /// Opens all segment files and reads their headers. Fails if one has a format that this build can't read.
-fn open_segments(disk: &dyn Disk) -> Result<BTreeMap<SegmentId, Candidate>, RecoverError> {
-    let mut candidates = BTreeMap::new();
+fn open_segments(disk: &dyn Disk) -> Result<BTreeMap<SegmentId, SegmentFile>, RecoverError> {
+    let mut found_files = BTreeMap::new();
     for name in disk
         .list()
         .map_err(disk_error("listing the journal's directory"))?
@@ -191,16 +184,16 @@ fn open_segments(disk: &dyn Disk) -> Result<BTreeMap<SegmentId, Candidate>, Reco
         let file = disk
             .open(&name)
             .map_err(disk_error(format!("opening {name}")))?;
-        let mut bytes = [0; SEGMENT_HEADER];
+        let mut bytes = [0; SEGMENT_HEADER_LEN];
         file.read_at(0, &mut bytes)
             .map_err(disk_error(format!("reading {name}")))?;
         if let Some(format) = SegmentHeader::format(&bytes).filter(|format| *format != FORMAT) {
             return Err(RecoverError::Newer { file: name, format });
         }
         let header = SegmentHeader::decode(&bytes).filter(|header| header.id == id);
-        candidates.insert(id, Candidate { file, header });
+        found_files.insert(id, SegmentFile { file, header });
     }
-    Ok(candidates)
+    Ok(found_files)
 }
 
 /// Begins a new journal in a directory in which no segment has a readable header, and removes the leftover files. Fails
@@ -208,16 +201,16 @@ fn open_segments(disk: &dyn Disk) -> Result<BTreeMap<SegmentId, Candidate>, Reco
 fn recover_empty(
     disk: &dyn Disk,
     options: &Options,
-    candidates: BTreeMap<SegmentId, Candidate>,
+    found_files: BTreeMap<SegmentId, SegmentFile>,
     next_segment: SegmentId,
     (log, salt): (LogId, u64),
 ) -> Result<Recovered, RecoverError> {
-    for (id, candidate) in candidates {
+    for (id, found) in found_files {
         let file = format::file_name(id);
         let mut bytes = [0; 4096];
-        let count = candidate
+        let count = found
             .file
-            .read_at(to_u64(SEGMENT_HEADER), &mut bytes)
+            .read_at(to_u64(SEGMENT_HEADER_LEN), &mut bytes)
             .map_err(disk_error(format!("reading {file}")))?;
         if bytes.iter().take(count).any(|byte| *byte != 0) {
             return Err(RecoverError::Unreadable { file });
@@ -240,20 +233,20 @@ fn recover_empty(
 /// Returns the segments of the journal, oldest first. Starts at `newest`, and follows each header's link to the
 /// previous segment. If a header is unreadable, the next older file is taken.
 fn segment_chain(
-    candidates: &BTreeMap<SegmentId, Candidate>,
+    found_files: &BTreeMap<SegmentId, SegmentFile>,
     newest: SegmentHeader,
-    seed: Seed,
+    seed: CrcSeed,
 ) -> Result<Vec<ChainedSegment>, RecoverError> {
     let mut chain = Vec::new();
     // A newer file has no readable header. It belongs to the journal if it has batches. Otherwise a crash has
     // interrupted its creation.
-    for (id, candidate) in candidates.range(newest.id + 1..).rev() {
-        let mark = durable_mark(candidate.file.as_ref(), seed, *id)
+    for (id, found) in found_files.range(newest.id + 1..).rev() {
+        let synced_len = last_synced_offset(found.file.as_ref(), seed, *id)
             .map_err(disk_error(format!("reading {}", format::file_name(*id))))?;
-        if mark.is_some() {
+        if synced_len.is_some() {
             chain.push(ChainedSegment {
                 id: *id,
-                file: Arc::clone(&candidate.file),
+                file: Arc::clone(&found.file),
                 next_position: 0,
                 closed_len: None,
             });
@@ -261,21 +254,21 @@ fn segment_chain(
     }
     let mut next = Some((newest.id, None));
     while let Some((id, closed_len)) = next {
-        let Some(candidate) = candidates.get(&id) else {
-            check_no_gap(candidates, id, seed)?;
+        let Some(found) = found_files.get(&id) else {
+            check_no_gap(found_files, id, seed)?;
             break;
         };
         chain.push(ChainedSegment {
             id,
-            file: Arc::clone(&candidate.file),
-            next_position: candidate.header.map_or(0, |header| header.next_position),
+            file: Arc::clone(&found.file),
+            next_position: found.header.map_or(0, |header| header.next_position),
             closed_len,
         });
-        next = match candidate.header {
+        next = match found.header {
             Some(header) => header
                 .previous
-                .map(|closed_len| (closed_len.segment, Some(closed_len.len))),
-            None => candidates
+                .map(|previous_end| (previous_end.segment, Some(previous_end.len))),
+            None => found_files
                 .range(..id)
                 .next_back()
                 .map(|(older, _)| (*older, None)),
@@ -288,13 +281,13 @@ fn segment_chain(
 /// Checks that the segment `missing` was trimmed and not lost. Trimming removes segments oldest first, each one durably
 /// before the next. So an older segment that still has entries proves a loss.
 fn check_no_gap(
-    candidates: &BTreeMap<SegmentId, Candidate>,
+    found_files: &BTreeMap<SegmentId, SegmentFile>,
     missing: SegmentId,
-    seed: Seed,
+    seed: CrcSeed,
 ) -> Result<(), RecoverError> {
-    for (id, candidate) in candidates.range(..missing).rev() {
+    for (id, found) in found_files.range(..missing).rev() {
         let older = format::file_name(*id);
-        let has_entries = holds_entries(candidate.file.as_ref(), seed, *id)
+        let has_entries = has_more_than_snapshot(found.file.as_ref(), seed, *id)
             .map_err(disk_error(format!("reading {older}")))?;
         if has_entries {
             return Err(RecoverError::Missing {
@@ -312,7 +305,7 @@ fn check_no_gap(
     not(feature = "testing"),
     expect(unused_variables, reason = "for a planted mistake")
 )]
-fn make_tails_durable(
+fn sync_tails(
     options: &Options,
     tails: Vec<(&ChainedSegment, u64, u64)>,
 ) -> Result<(), RecoverError> {
@@ -323,7 +316,7 @@ fn make_tails_durable(
         } else {
             from
         };
-        make_durable(segment.file.as_ref(), from, end).map_err(disk_error(format!(
+        rewrite_and_sync(segment.file.as_ref(), from, end).map_err(disk_error(format!(
             "making {} durable",
             format::file_name(segment.id)
         )))?;
@@ -333,7 +326,7 @@ fn make_tails_durable(
 
 /// Rewrites and syncs a range of a segment that a crash may have left unsynced. A sync alone is not enough: after a
 /// failed sync the kernel marks the pages as clean, and the next sync succeeds without writing them.
-fn make_durable(file: &dyn DiskFile, from: u64, end: u64) -> io::Result<()> {
+fn rewrite_and_sync(file: &dyn DiskFile, from: u64, end: u64) -> io::Result<()> {
     const CHUNK: usize = 256 * 1024;
     let mut bytes = vec![0; CHUNK];
     let mut offset = from;
@@ -359,7 +352,7 @@ struct SegmentExtent {
 
 struct LogReader {
     index: Index,
-    seed: Seed,
+    seed: CrcSeed,
     next_position: u64,
     torn_bytes: u64,
 }
@@ -373,32 +366,37 @@ impl LogReader {
         let len = file.len()?;
         let (end, durable_len) = match segment.closed_len {
             Some(closed_len) => (closed_len.min(len), closed_len),
-            None => (len, durable_mark(file, self.seed, segment.id)?.unwrap_or(0)),
+            None => (
+                len,
+                last_synced_offset(file, self.seed, segment.id)?.unwrap_or(0),
+            ),
         };
         self.index.segments.entry(segment.id).or_default();
         let mut scanner = Scanner::new(file, self.seed, segment.id, end, durable_len);
         let mut written_at = Millis(0);
-        let mut read_to = to_u64(SEGMENT_HEADER);
+        let mut valid_end = to_u64(SEGMENT_HEADER_LEN);
         let mut damaged = 0_u64;
         loop {
             match scanner.next()? {
                 None => break,
-                Some(Item::Batch(header)) => written_at = Millis(header.written_at),
-                Some(Item::Entry {
+                Some(ScanItem::Batch(header)) => written_at = Millis(header.written_at),
+                Some(ScanItem::Entry {
                     header,
                     location,
                     payload,
                 }) => {
-                    read_to = u64::from(location.offset) + u64::from(location.len);
+                    valid_end = u64::from(location.offset) + u64::from(location.len);
                     self.next_position = self.next_position.max(header.position + 1);
-                    if apply(&mut self.index, &header, location, payload, written_at).is_none() {
+                    if apply_entry(&mut self.index, &header, location, payload, written_at)
+                        .is_none()
+                    {
                         damaged += 1;
                     }
                 }
-                Some(Item::Damage) => damaged += 1,
-                Some(Item::Torn { at, bytes }) => {
+                Some(ScanItem::Damage) => damaged += 1,
+                Some(ScanItem::TornWrite { offset: at, bytes }) => {
                     self.torn_bytes += bytes;
-                    read_to = read_to.min(at);
+                    valid_end = valid_end.min(at);
                 }
             }
         }
@@ -410,7 +408,7 @@ impl LogReader {
             );
         }
         let end = segment.closed_len.map_or_else(
-            || read_to.max(durable_len.min(len)),
+            || valid_end.max(durable_len.min(len)),
             |closed_len| closed_len.min(len),
         );
         self.index.segments.insert(
@@ -427,7 +425,7 @@ impl LogReader {
         );
         // A mark that covers only the header proves nothing: the first batch, which has that mark, is written together
         // with the header before any sync.
-        let synced_len = if durable_len > to_u64(SEGMENT_HEADER) {
+        let synced_len = if durable_len > to_u64(SEGMENT_HEADER_LEN) {
             durable_len
         } else {
             0

@@ -5,8 +5,8 @@ use std::io;
 use super::{
     disk::DiskFile,
     format::{
-        BATCH_HEADER, BatchHeader, ENTRY_HEADER, EntryHeader, EntryLocation, SEGMENT_HEADER, Seed,
-        SegmentId,
+        BATCH_HEADER_LEN, BatchHeader, CrcSeed, ENTRY_HEADER_LEN, EntryHeader, EntryLocation,
+        SEGMENT_HEADER_LEN, SegmentId,
     },
     index::to_u64,
 };
@@ -16,7 +16,7 @@ const CHUNK: usize = 256 * 1024;
 
 /// Next finding of a scanner in a segment: a batch's header, an entry, damage, or an incomplete write.
 #[derive(Debug)]
-pub(super) enum Item<'a> {
+pub(super) enum ScanItem<'a> {
     Batch(BatchHeader),
     Entry {
         header: EntryHeader,
@@ -26,8 +26,8 @@ pub(super) enum Item<'a> {
     /// Damage: data that was durable can't be read. Scanning goes on behind it.
     Damage,
     /// The incomplete write that a crash cut off. Nothing comes behind it.
-    Torn {
-        at: u64,
+    TornWrite {
+        offset: u64,
         bytes: u64,
     },
 }
@@ -35,8 +35,8 @@ pub(super) enum Item<'a> {
 /// Reads a segment, which is a file of the journal, from front to back.
 #[derive(Debug)]
 pub(super) struct Scanner<'f> {
-    window: Window<'f>,
-    seed: Seed,
+    buffer: ReadBuffer<'f>,
+    seed: CrcSeed,
     segment: SegmentId,
     /// Offset at which the segment ends. Data behind it is ignored.
     end: u64,
@@ -49,7 +49,7 @@ pub(super) struct Scanner<'f> {
 }
 
 /// The part of the segment file that is in memory.
-struct Window<'f> {
+struct ReadBuffer<'f> {
     file: &'f dyn DiskFile,
     start: u64,
     bytes: Vec<u8>,
@@ -57,7 +57,7 @@ struct Window<'f> {
     filled: usize,
 }
 
-impl std::fmt::Debug for Window<'_> {
+impl std::fmt::Debug for ReadBuffer<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Window")
             .field("start", &self.start)
@@ -66,7 +66,7 @@ impl std::fmt::Debug for Window<'_> {
     }
 }
 
-impl<'f> Window<'f> {
+impl<'f> ReadBuffer<'f> {
     fn new(file: &'f dyn DiskFile) -> Self {
         Self {
             file,
@@ -100,18 +100,18 @@ impl<'f> Window<'f> {
 impl<'f> Scanner<'f> {
     pub(super) fn new(
         file: &'f dyn DiskFile,
-        seed: Seed,
+        seed: CrcSeed,
         segment: SegmentId,
         end: u64,
         durable_len: u64,
     ) -> Self {
         Self {
-            window: Window::new(file),
+            buffer: ReadBuffer::new(file),
             seed,
             segment,
             end,
             durable_len,
-            offset: to_u64(SEGMENT_HEADER),
+            offset: to_u64(SEGMENT_HEADER_LEN),
             batch_end: 0,
             is_done: false,
         }
@@ -129,7 +129,7 @@ impl<'f> Scanner<'f> {
     }
 
     /// Returns the next batch header, entry or damage, or `None` at the end of the segment.
-    pub(super) fn next(&mut self) -> io::Result<Option<Item<'_>>> {
+    pub(super) fn next(&mut self) -> io::Result<Option<ScanItem<'_>>> {
         if self.is_done {
             return Ok(None);
         }
@@ -142,10 +142,10 @@ impl<'f> Scanner<'f> {
 
     /// Reads a batch's header. An invalid header after `durable_len` ends the segment: it is unused space or a torn
     /// write. An invalid header before `durable_len` is damage, and scanning continues at the next valid one.
-    fn next_batch(&mut self) -> io::Result<Option<Item<'_>>> {
+    fn next_batch(&mut self) -> io::Result<Option<ScanItem<'_>>> {
         let offset = self.offset;
-        let header = if offset + to_u64(BATCH_HEADER) <= self.end {
-            let bytes = self.window.read(offset, BATCH_HEADER)?;
+        let header = if offset + to_u64(BATCH_HEADER_LEN) <= self.end {
+            let bytes = self.buffer.read(offset, BATCH_HEADER_LEN)?;
             match BatchHeader::decode(bytes, self.seed, self.segment) {
                 None if offset >= self.durable_len && bytes.iter().all(|byte| *byte == 0) => {
                     self.is_done = true;
@@ -157,17 +157,20 @@ impl<'f> Scanner<'f> {
             None
         };
         if let Some(header) = header {
-            self.offset = offset + to_u64(BATCH_HEADER);
+            self.offset = offset + to_u64(BATCH_HEADER_LEN);
             self.batch_end = (self.offset + u64::from(header.len)).min(self.end);
-            return Ok(Some(Item::Batch(header)));
+            return Ok(Some(ScanItem::Batch(header)));
         }
         if offset >= self.durable_len {
             self.is_done = true;
-            let bytes = self.end.saturating_sub(offset).min(to_u64(BATCH_HEADER));
-            return Ok((bytes > 0).then_some(Item::Torn { at: offset, bytes }));
+            let bytes = self
+                .end
+                .saturating_sub(offset)
+                .min(to_u64(BATCH_HEADER_LEN));
+            return Ok((bytes > 0).then_some(ScanItem::TornWrite { offset, bytes }));
         }
         let next = find_batch(
-            &mut self.window,
+            &mut self.buffer,
             self.seed,
             self.segment,
             offset + 1,
@@ -175,31 +178,34 @@ impl<'f> Scanner<'f> {
         )?;
         (self.offset, self.batch_end) = (next.unwrap_or(self.end), 0);
         self.is_done = next.is_none();
-        Ok(Some(Item::Damage))
+        Ok(Some(ScanItem::Damage))
     }
 
     /// Reads the next entry of the current batch, and checks its length and checksums.
-    fn next_entry(&mut self) -> io::Result<Option<Item<'_>>> {
+    fn next_entry(&mut self) -> io::Result<Option<ScanItem<'_>>> {
         let offset = self.offset;
-        let batch_rest = usize::try_from(self.batch_end - offset).unwrap_or(usize::MAX);
+        let batch_bytes_left = usize::try_from(self.batch_end - offset).unwrap_or(usize::MAX);
         let header = EntryHeader::decode(
-            self.window.read(offset, ENTRY_HEADER.min(batch_rest))?,
+            self.buffer
+                .read(offset, ENTRY_HEADER_LEN.min(batch_bytes_left))?,
             self.seed,
         );
         let Some(header) = header else {
             return self.skip_bad_entry(None);
         };
-        let len = ENTRY_HEADER + usize::try_from(header.len).unwrap_or(usize::MAX - ENTRY_HEADER);
-        if len > batch_rest {
+        let len =
+            ENTRY_HEADER_LEN + usize::try_from(header.len).unwrap_or(usize::MAX - ENTRY_HEADER_LEN);
+        if len > batch_bytes_left {
             return self.skip_bad_entry(None);
         }
         let entry_end = offset + to_u64(len);
         let payload = self
-            .window
+            .buffer
             .read(offset, len)?
-            .get(ENTRY_HEADER..)
+            .get(ENTRY_HEADER_LEN..)
             .unwrap_or_default();
-        if crc32c::crc32c(payload) != header.payload_crc || payload.len() + ENTRY_HEADER != len {
+        if crc32c::crc32c(payload) != header.payload_crc || payload.len() + ENTRY_HEADER_LEN != len
+        {
             return self.skip_bad_entry(Some(entry_end));
         }
         let location = EntryLocation {
@@ -210,11 +216,11 @@ impl<'f> Scanner<'f> {
         self.offset = entry_end;
         // Fetch the payload again, because changing `self.offset` ended the borrow above.
         let payload = self
-            .window
+            .buffer
             .read(offset, len)?
-            .get(ENTRY_HEADER..)
+            .get(ENTRY_HEADER_LEN..)
             .unwrap_or_default();
-        Ok(Some(Item::Entry {
+        Ok(Some(ScanItem::Entry {
             header,
             location,
             payload,
@@ -223,12 +229,12 @@ impl<'f> Scanner<'f> {
 
     /// Handles an invalid entry. After `durable_len` it is a torn write, which ends the scan. Before that it is damage,
     /// and is skipped. `next_entry` is the offset of the following entry, if that is known.
-    fn skip_bad_entry(&mut self, next_entry: Option<u64>) -> io::Result<Option<Item<'_>>> {
+    fn skip_bad_entry(&mut self, next_entry: Option<u64>) -> io::Result<Option<ScanItem<'_>>> {
         let offset = self.offset;
         if offset >= self.durable_len {
             self.is_done = true;
-            return Ok(Some(Item::Torn {
-                at: offset,
+            return Ok(Some(ScanItem::TornWrite {
+                offset,
                 bytes: self.batch_end - offset,
             }));
         }
@@ -236,13 +242,13 @@ impl<'f> Scanner<'f> {
             Some(next_entry) => next_entry,
             None => self.find_entry(offset + 1)?,
         };
-        Ok(Some(Item::Damage))
+        Ok(Some(ScanItem::Damage))
     }
 
     /// Returns the offset of the next valid entry header in this batch, or the end of the batch.
     fn find_entry(&mut self, from: u64) -> io::Result<u64> {
         for offset in from..self.batch_end {
-            let bytes = self.window.read(offset, ENTRY_HEADER)?;
+            let bytes = self.buffer.read(offset, ENTRY_HEADER_LEN)?;
             if EntryHeader::decode(bytes, self.seed).is_some() {
                 return Ok(offset);
             }
@@ -253,23 +259,23 @@ impl<'f> Scanner<'f> {
 
 /// Returns the offset up to which a segment is known to be synced: the highest `durable_len` in its batch headers.
 /// `None`: the segment has no batch.
-pub(super) fn durable_mark(
+pub(super) fn last_synced_offset(
     file: &dyn DiskFile,
-    seed: Seed,
+    seed: CrcSeed,
     segment: SegmentId,
 ) -> io::Result<Option<u64>> {
-    let mut mark = None;
+    let mut highest = None;
     visit_batches(file, seed, segment, |header| {
-        mark = mark.max(Some(header.durable_len));
+        highest = highest.max(Some(header.durable_len));
         true
     })?;
-    Ok(mark)
+    Ok(highest)
 }
 
 /// Returns whether a segment holds more than the snapshot at its beginning.
-pub(super) fn holds_entries(
+pub(super) fn has_more_than_snapshot(
     file: &dyn DiskFile,
-    seed: Seed,
+    seed: CrcSeed,
     segment: SegmentId,
 ) -> io::Result<bool> {
     let mut has_entries = false;
@@ -283,27 +289,27 @@ pub(super) fn holds_entries(
 /// Passes the headers of a segment's batches to `visit`, also those behind damage, until it returns false.
 fn visit_batches(
     file: &dyn DiskFile,
-    seed: Seed,
+    seed: CrcSeed,
     segment: SegmentId,
     mut visit: impl FnMut(&BatchHeader) -> bool,
 ) -> io::Result<()> {
     let end = file.len()?;
-    let mut window = Window::new(file);
-    let mut from = to_u64(SEGMENT_HEADER);
-    while let Some(offset) = find_batch(&mut window, seed, segment, from, end)? {
-        let header = BatchHeader::decode(window.read(offset, BATCH_HEADER)?, seed, segment);
+    let mut buffer = ReadBuffer::new(file);
+    let mut from = to_u64(SEGMENT_HEADER_LEN);
+    while let Some(offset) = find_batch(&mut buffer, seed, segment, from, end)? {
+        let header = BatchHeader::decode(buffer.read(offset, BATCH_HEADER_LEN)?, seed, segment);
         let Some(header) = header.filter(&mut visit) else {
             break;
         };
-        from = offset + to_u64(BATCH_HEADER) + u64::from(header.len);
+        from = offset + to_u64(BATCH_HEADER_LEN) + u64::from(header.len);
     }
     Ok(())
 }
 
 /// Returns the offset of the next batch header at or behind `from` in a segment.
 fn find_batch(
-    window: &mut Window<'_>,
-    seed: Seed,
+    buffer: &mut ReadBuffer<'_>,
+    seed: CrcSeed,
     segment: SegmentId,
     from: u64,
     end: u64,
@@ -311,15 +317,15 @@ fn find_batch(
     const BLOCK: usize = 4096;
     const ZEROS: [u8; BLOCK] = [0; BLOCK];
     let mut offset = from;
-    while offset + to_u64(BATCH_HEADER) <= end {
+    while offset + to_u64(BATCH_HEADER_LEN) <= end {
         // Most of what is searched was never written and is all zeros, so skip it by blocks.
-        let block = window.read(offset, BLOCK)?;
+        let block = buffer.read(offset, BLOCK)?;
         if block == ZEROS.get(..block.len()).unwrap_or_default() {
             // No header can begin in this block, because it would not be all zeros.
             offset += to_u64(block.len().max(1));
             continue;
         }
-        let bytes = window.read(offset, BATCH_HEADER)?;
+        let bytes = buffer.read(offset, BATCH_HEADER_LEN)?;
         if BatchHeader::decode(bytes, seed, segment).is_some() {
             return Ok(Some(offset));
         }

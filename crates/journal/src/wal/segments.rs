@@ -6,9 +6,9 @@ use tracing::warn;
 
 use super::{
     disk::DiskFile,
-    engine::{ActiveSegment, Engine, Io},
+    engine::{ActiveSegment, Engine, WriterState},
     entry::{self, IngestorSnapshot},
-    format::{self, BatchHeader, Kind, SegmentEnd, SegmentHeader, SegmentId},
+    format::{self, BatchHeader, EntryKind, SegmentEnd, SegmentHeader, SegmentId},
     index::{Segment, to_u64},
 };
 use base::Millis;
@@ -19,33 +19,36 @@ use super::options::Mutant;
 impl Engine {
     /// Opens a new segment. Its header says where the previous segment ends, and its first batch is a snapshot of
     /// every Ingestor's counters and of who holds which bucket.
-    pub(super) fn rotate(&self, io: &mut Io, now: Millis) -> io::Result<()> {
-        let id = io.next_segment;
-        io.next_segment = id.saturating_add(1);
-        let previous = io.active.as_ref().map_or(io.previous_end, |active| {
-            Some(SegmentEnd {
-                segment: active.id,
-                len: active.len,
-            })
-        });
-        let (snapshot, entries, next_position) = self.encode_snapshot();
+    pub(super) fn rotate_segment(&self, writer: &mut WriterState, now: Millis) -> io::Result<()> {
+        let id = writer.next_segment;
+        writer.next_segment = id.saturating_add(1);
+        let previous = writer
+            .active
+            .as_ref()
+            .map_or(writer.previous_end, |active| {
+                Some(SegmentEnd {
+                    segment: active.id,
+                    len: active.len,
+                })
+            });
+        let (snapshot, entry_count, next_position) = self.encode_snapshot();
         let header = SegmentHeader {
-            log: self.log,
+            log: self.log_id,
             salt: self.salt,
             id,
             previous,
             next_position,
         };
         let mut bytes = header.encode().to_vec();
-        if entries > 0 {
+        if entry_count > 0 {
             let batch = BatchHeader {
                 len: u32::try_from(snapshot.len()).unwrap_or(u32::MAX),
-                count: entries,
+                count: entry_count,
                 is_snapshot: true,
                 durable_len: to_u64(bytes.len()),
                 written_at: now.0,
             };
-            bytes.extend_from_slice(&batch.encode(self.seed, id));
+            bytes.extend_from_slice(&batch.encode(self.crc_seed, id));
             bytes.extend_from_slice(&snapshot);
         }
         let name = format::file_name(id);
@@ -53,11 +56,11 @@ impl Engine {
             .disk
             .create(&name, self.options.segment_bytes.max(to_u64(bytes.len())))?;
         if let Err(error) = self.write_header(file.as_ref(), &bytes) {
-            self.discard_failed_segment(io, &name, file.as_ref(), previous);
+            self.discard_failed_segment(writer, &name, file.as_ref(), previous);
             return Err(error);
         }
         // The directory was synced for the new file, which made all earlier removals durable too.
-        io.removal_unsynced = false;
+        writer.removal_unsynced = false;
         let len = to_u64(bytes.len());
         {
             let mut state = self.state();
@@ -69,8 +72,8 @@ impl Engine {
             };
             state.index.segments.insert(id, segment);
         }
-        io.previous_end = None;
-        io.active = Some(ActiveSegment { id, file, len });
+        writer.previous_end = None;
+        writer.active = Some(ActiveSegment { id, file, len });
         Ok(())
     }
 
@@ -95,7 +98,7 @@ impl Engine {
     /// previous segment is closed for good if the new file can't be emptied durably.
     fn discard_failed_segment(
         &self,
-        io: &mut Io,
+        writer: &mut WriterState,
         name: &str,
         file: &dyn DiskFile,
         previous: Option<SegmentEnd>,
@@ -105,14 +108,14 @@ impl Engine {
             || file.truncate(0).and_then(|()| file.sync()).is_ok();
         #[cfg(not(feature = "testing"))]
         let is_emptied = file.truncate(0).and_then(|()| file.sync()).is_ok();
-        if !is_emptied && let (Some(active), Some(end)) = (io.active.clone(), previous) {
+        if !is_emptied && let (Some(active), Some(end)) = (writer.active.clone(), previous) {
             warn!(
                 segment = active.id,
                 "a segment could be neither begun nor taken back; the one before it is closed for good"
             );
-            self.close_segment(io, &active, end.len, end.len);
+            self.close_segment(writer, &active, end.len, end.len);
             // The entries that trimming has read are not written in this round, so it must start over.
-            io.trim = None;
+            writer.trim = None;
         }
         if let Err(error) = self.disk.remove(name) {
             // The file is empty; the next start removes it.
@@ -125,29 +128,31 @@ impl Engine {
     fn encode_snapshot(&self) -> (Vec<u8>, u32, u64) {
         let state = self.state();
         let index = &state.index;
-        let (mut out, mut entries, mut payload) = (Vec::new(), 0, Vec::new());
+        let (mut out, mut entry_count, mut payload) = (Vec::new(), 0, Vec::new());
         let mut push = |kind, payload: &mut Vec<u8>| {
             let crc = crc32c::crc32c(payload);
-            format::push_entry(&mut out, self.seed, kind, 0, payload, crc);
+            format::push_entry(&mut out, self.crc_seed, kind, 0, payload, crc);
             payload.clear();
-            entries += 1;
+            entry_count += 1;
         };
-        for ingestor in index.ingestors.iter().filter(|known| !known.is_gone()) {
-            let in_force = ingestor.in_force.and_then(|number| index.spec_at(number));
+        for ingestor in index.ingestors.iter().filter(|known| !known.is_obsolete()) {
+            let current_spec = ingestor
+                .current_spec
+                .and_then(|spec_id| index.spec_by_id(spec_id));
             let snapshot = IngestorSnapshot {
                 ingestor: &ingestor.uid.0,
                 tally: ingestor.tally,
-                in_force: in_force.map(|spec| spec.digest),
+                current_spec: current_spec.map(|spec| spec.digest),
                 is_deleted: ingestor.is_deleted,
             };
             entry::put_snapshot(&mut payload, &snapshot);
-            push(Kind::Tally, &mut payload);
+            push(EntryKind::Snapshot, &mut payload);
         }
         for ((epoch, holder), buckets) in index.buckets_by_holder() {
-            entry::put_epochs(&mut payload, &holder, epoch, &buckets);
-            push(Kind::Epochs, &mut payload);
+            entry::put_claim(&mut payload, &holder, epoch, &buckets);
+            push(EntryKind::Claim, &mut payload);
         }
-        (out, entries, state.next_position)
+        (out, entry_count, state.next_position)
     }
 
     /// Removes a segment of which no entry is needed any more. Returns false if that failed and must be retried.
@@ -155,20 +160,25 @@ impl Engine {
     /// A segment is removed only once the removal of the previous one is durable. So a power
     /// cut always leaves an unbroken run of segments, and a gap in it means that a segment was
     /// lost, not trimmed.
-    pub(super) fn remove_segment(&self, io: &mut Io, id: SegmentId, now: Millis) -> bool {
+    pub(super) fn remove_segment(
+        &self,
+        writer: &mut WriterState,
+        id: SegmentId,
+        now: Millis,
+    ) -> bool {
         let name = format::file_name(id);
         let removed = self
-            .sync_removals(io)
+            .sync_removals(writer)
             .and_then(|()| match self.disk.remove(&name) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
                 _ => Ok(()),
             });
         if let Err(error) = removed {
             warn!(%error, %name, "removing a trimmed segment failed; it is tried again");
-            io.trim_failed_at = Some(now);
+            writer.trim_failed_at = Some(now);
             return false;
         }
-        io.removal_unsynced = true;
+        writer.removal_unsynced = true;
         let mut state = self.state();
         state.files.remove(&id);
         state.index.segments.remove(&id);
@@ -177,14 +187,14 @@ impl Engine {
     }
 
     /// Syncs the directory if the last removal of a segment isn't durable yet.
-    fn sync_removals(&self, io: &mut Io) -> io::Result<()> {
+    fn sync_removals(&self, writer: &mut WriterState) -> io::Result<()> {
         #[cfg(feature = "testing")]
         if self.options.has_mutant(Mutant::UnorderedRemovals) {
             return Ok(());
         }
-        if io.removal_unsynced {
+        if writer.removal_unsynced {
             self.disk.sync_dir()?;
-            io.removal_unsynced = false;
+            writer.removal_unsynced = false;
         }
         Ok(())
     }

@@ -13,15 +13,15 @@ use std::{
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-pub(super) use self::admit::{Admission, Prepared};
+pub(super) use self::admit::{Admission, EncodedEvent};
 use super::{
-    cache::{Cache, Chunk},
+    cache::{Cache, CachedBatch},
     claims::Subscribers,
     commit_result::{CommitFailure, CommitResult},
     disk::DiskFile,
     engine::{Engine, RecentEvents, Waiters},
     entry::StoredOrigin,
-    format::{self, BATCH_HEADER, EntryLocation, Kind, SegmentId},
+    format::{self, BATCH_HEADER_LEN, EntryKind, EntryLocation, SegmentId},
     index::{FastMap, Index, NewRecord, to_u64},
     recover::Recovered,
 };
@@ -45,13 +45,13 @@ pub(super) enum Effect {
     Commit {
         ingestor: u32,
         epoch: Epoch,
-        ends: Vec<Ended>,
+        outcomes: Vec<Ended>,
         reply: Reply,
     },
-    Letter {
+    DeadLetters {
         ingestor: u32,
         epoch: Epoch,
-        ended: Box<Ended>,
+        outcome: Box<Ended>,
         /// If the event is itself a replay: position of the event whose dead letter it replayed.
         replay_of: Option<u64>,
         failed_at: Millis,
@@ -64,19 +64,19 @@ pub(super) enum Effect {
         buckets: Vec<u16>,
         reply: ClaimReply,
     },
-    Forget {
+    Deletion {
         ingestor: u32,
     },
     /// An entry was copied from an old journal file, so that the file can be removed. It was at `from` before.
     Moved {
         from: EntryLocation,
-        kind: Moved,
+        kind: MovedEntry,
     },
 }
 
 /// Identifies an entry that was copied from an old journal file, so that the file can be removed.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Moved {
+pub(super) enum MovedEntry {
     Record { ingestor: u32, position: u64 },
     Key { position: u64 },
     Letter { position: u64 },
@@ -84,7 +84,7 @@ pub(super) enum Moved {
 }
 
 #[derive(Debug)]
-pub(super) struct Op {
+pub(super) struct StagedEntry {
     offset: usize,
     len: u32,
     pub(super) effect: Effect,
@@ -94,27 +94,27 @@ pub(super) struct Op {
 #[derive(Debug, Default)]
 pub(super) struct StagedBatch {
     pub(super) bytes: Vec<u8>,
-    pub(super) ops: Vec<Op>,
-    written_to: (SegmentId, u64),
+    pub(super) entries: Vec<StagedEntry>,
+    location: (SegmentId, u64),
 }
 
 impl StagedBatch {
     /// Creates an empty batch in `buffer`, with memory for `entries` entries of `bytes` bytes in all.
-    fn with_capacity(mut buffer: Vec<u8>, bytes: usize, ops: usize) -> Self {
+    fn with_capacity(mut buffer: Vec<u8>, bytes: usize, entries: usize) -> Self {
         if buffer.capacity() < bytes {
             buffer = Vec::with_capacity(bytes);
         }
         Self {
             bytes: buffer,
-            ops: Vec::with_capacity(ops),
-            written_to: (0, 0),
+            entries: Vec::with_capacity(entries),
+            location: (0, 0),
         }
     }
 
     /// Returns the offset at which the next entry begins, after making room for the batch's header if need be.
     fn next_offset(&mut self) -> usize {
         if self.bytes.is_empty() {
-            self.bytes.resize(BATCH_HEADER, 0);
+            self.bytes.resize(BATCH_HEADER_LEN, 0);
         }
         self.bytes.len()
     }
@@ -123,15 +123,22 @@ impl StagedBatch {
     pub(super) fn push(
         &mut self,
         engine: &Engine,
-        kind: Kind,
+        kind: EntryKind,
         position: u64,
         payload: &[u8],
         effect: Effect,
     ) {
         let offset = self.next_offset();
         let crc = crc32c::crc32c(payload);
-        let len = format::push_entry(&mut self.bytes, engine.seed, kind, position, payload, crc);
-        self.ops.push(Op {
+        let len = format::push_entry(
+            &mut self.bytes,
+            engine.crc_seed,
+            kind,
+            position,
+            payload,
+            crc,
+        );
+        self.entries.push(StagedEntry {
             offset,
             len,
             effect,
@@ -139,27 +146,27 @@ impl StagedBatch {
     }
 
     /// Sets the segment and offset at which the batch was written.
-    pub(super) fn set_written_at(&mut self, segment: SegmentId, offset: u64) {
-        self.written_to = (segment, offset);
+    pub(super) fn set_location(&mut self, segment: SegmentId, offset: u64) {
+        self.location = (segment, offset);
     }
 
     /// Removes the entries from the batch and returns them, each with the place where it was written.
-    pub(super) fn take_ops(&mut self) -> Vec<(EntryLocation, Op)> {
-        let (segment, batch_offset) = self.written_to;
-        let location_of = |op: &Op| EntryLocation {
+    pub(super) fn take_entries(&mut self) -> Vec<(EntryLocation, StagedEntry)> {
+        let (segment, batch_offset) = self.location;
+        let location_of = |entry: &StagedEntry| EntryLocation {
             segment,
-            offset: u32::try_from(batch_offset + to_u64(op.offset)).unwrap_or(u32::MAX),
-            len: op.len,
+            offset: u32::try_from(batch_offset + to_u64(entry.offset)).unwrap_or(u32::MAX),
+            len: entry.len,
         };
-        let ops = std::mem::take(&mut self.ops).into_iter();
-        ops.map(|op| (location_of(&op), op)).collect()
+        let entries = std::mem::take(&mut self.entries).into_iter();
+        entries.map(|entry| (location_of(&entry), entry)).collect()
     }
 
     /// Converts a written batch into an element of the read cache. `None`: the batch is empty.
-    pub(super) fn into_chunk(self) -> Option<Chunk> {
-        let (segment, offset) = self.written_to;
+    pub(super) fn into_cached(self) -> Option<CachedBatch> {
+        let (segment, offset) = self.location;
         let offset = u32::try_from(offset).ok()?;
-        (!self.bytes.is_empty()).then(|| Chunk {
+        (!self.bytes.is_empty()).then(|| CachedBatch {
             segment,
             offset,
             bytes: Bytes::from(self.bytes),
@@ -169,7 +176,7 @@ impl StagedBatch {
 
 /// Everything that waits to be written to the journal by the next group commit.
 #[derive(Debug, Default)]
-pub(super) struct Staged {
+pub(super) struct StagedCommit {
     /// Entries that are no events: outcomes, claims and decision specs. They may also use the last sixteenth of a
     /// segment, which takes no events, because outcomes help to free room.
     pub(super) control: StagedBatch,
@@ -180,9 +187,9 @@ pub(super) struct Staged {
     pub(super) control_result: Arc<CommitResult>,
 }
 
-impl Staged {
+impl StagedCommit {
     pub(super) fn is_empty(&self) -> bool {
-        self.control.ops.is_empty() && self.events.ops.is_empty()
+        self.control.entries.is_empty() && self.events.entries.is_empty()
     }
 
     pub(super) fn len(&self) -> usize {
@@ -194,7 +201,7 @@ impl Staged {
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) index: Index,
-    pub(super) staged: Staged,
+    pub(super) staged: StagedCommit,
     /// Empty buffer of an earlier group commit, which the next one uses again.
     pub(super) spare_buffer: Vec<u8>,
     /// Idempotency keys whose events are being written, each with the result of its group commit.
@@ -202,17 +209,17 @@ pub(super) struct State {
     pending_bytes: FastMap<u32, u64>,
     pending_total_bytes: u64,
     pending_replays: HashSet<LetterId>,
-    pending_ends: HashMap<u64, Arc<CommitResult>>,
+    pending_outcomes: HashMap<u64, Arc<CommitResult>>,
     pub(super) next_position: u64,
     last_epoch: u64,
     pub(super) files: BTreeMap<SegmentId, Arc<dyn DiskFile>>,
     pub(super) cache: Cache,
     pub(super) recent_events: RecentEvents,
     pub(super) waiters: Waiters,
-    pub(super) next_waiter: u64,
+    pub(super) next_waiter_id: u64,
     pub(super) subscribers: Subscribers,
     /// Why the journal refuses events now; `None` while it accepts them.
-    pub(super) refusal: Option<CommitFailure>,
+    pub(super) write_failure: Option<CommitFailure>,
     pub(super) is_closing: bool,
     /// True if the thread that writes the journal is asleep and must be woken.
     pub(super) committer_idle: bool,
@@ -237,22 +244,22 @@ impl State {
     pub(super) fn new(recovered: Recovered, cache: Cache) -> Self {
         Self {
             index: recovered.index,
-            staged: Staged::default(),
+            staged: StagedCommit::default(),
             spare_buffer: Vec::new(),
             pending_keys: HashMap::new(),
             pending_bytes: FastMap::default(),
             pending_total_bytes: 0,
             pending_replays: HashSet::new(),
-            pending_ends: HashMap::new(),
+            pending_outcomes: HashMap::new(),
             next_position: recovered.next_position,
             last_epoch: 0,
             files: recovered.files,
             cache,
             recent_events: RecentEvents::default(),
             waiters: Waiters::new(),
-            next_waiter: 0,
+            next_waiter_id: 0,
             subscribers: Subscribers::default(),
-            refusal: None,
+            write_failure: None,
             is_closing: false,
             committer_idle: false,
             last_commit_events: 0,
@@ -265,26 +272,28 @@ impl State {
     }
 
     /// Returns everything that waits to be written, for a group commit. Later additions belong to the next commit.
-    pub(super) fn take_staged(&mut self) -> Staged {
-        self.last_commit_events = self.staged.events.ops.len();
+    pub(super) fn take_staged(&mut self) -> StagedCommit {
+        self.last_commit_events = self.staged.events.entries.len();
         if self.staged.is_empty() {
-            return Staged::default();
+            return StagedCommit::default();
         }
         // The next commit is likely as large; without this its buffers would be copied several times as they grow.
-        let next = Staged {
+        let next = StagedCommit {
             events: StagedBatch::with_capacity(
                 std::mem::take(&mut self.spare_buffer),
                 self.staged.events.bytes.len(),
-                self.staged.events.ops.len(),
+                self.staged.events.entries.len(),
             ),
-            ..Staged::default()
+            ..StagedCommit::default()
         };
         std::mem::replace(&mut self.staged, next)
     }
 
     pub(super) fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText> {
-        let number = self.index.number_of(ingestor)?;
-        let spec = self.index.spec_at(self.index.ingestor(number)?.in_force?)?;
+        let ingestor_id = self.index.ingestor_id(ingestor)?;
+        let spec = self
+            .index
+            .spec_by_id(self.index.ingestor(ingestor_id)?.current_spec?)?;
         spec.has_text().then(|| SpecText {
             digest: spec.digest,
             text: Arc::clone(&spec.text),
@@ -292,7 +301,7 @@ impl State {
     }
 
     /// Returns the bytes of an Ingestor's unfinished events, those that are being written included.
-    pub(super) fn used_share(&self, ingestor: u32) -> u64 {
+    pub(super) fn backlog_bytes(&self, ingestor: u32) -> u64 {
         let known = self.index.ingestor(ingestor);
         let durable = known.map_or(0, |ingestor| ingestor.tally.backlog_bytes);
         durable + self.pending_bytes.get(&ingestor).copied().unwrap_or(0)
@@ -328,22 +337,24 @@ impl State {
     }
 
     /// Fails a whole group commit: every caller that waits for it gets the error, and nothing of it is applied.
-    pub(super) fn fail_commit(&mut self, staged: &mut Staged, failure: &CommitFailure) {
+    pub(super) fn fail_commit(&mut self, staged: &mut StagedCommit, failure: &CommitFailure) {
         self.fail_events(staged, failure);
-        for (_, op) in staged.control.take_ops() {
-            match op.effect {
-                Effect::Commit { reply, ends, .. } => {
-                    self.release_ends(&ends);
+        for (_, entry) in staged.control.take_entries() {
+            match entry.effect {
+                Effect::Commit {
+                    reply, outcomes, ..
+                } => {
+                    self.release_outcomes(&outcomes);
                     send_reply(reply, Err(failure.clone().into()));
                 }
-                Effect::Letter { reply, ended, .. } => {
-                    self.release_ends([ended.as_ref()]);
+                Effect::DeadLetters { reply, outcome, .. } => {
+                    self.release_outcomes([outcome.as_ref()]);
                     send_reply(reply, Err(failure.clone().into()));
                 }
                 Effect::Claim { reply, .. } => send_reply(reply, Err(failure.clone().into())),
                 Effect::Event(_)
                 | Effect::Spec { .. }
-                | Effect::Forget { .. }
+                | Effect::Deletion { .. }
                 | Effect::Moved { .. } => {}
             }
         }
@@ -352,9 +363,9 @@ impl State {
 
     /// Tells the callers whose events wait for a group commit that the events can't be stored. The commit's other
     /// entries, such as outcomes of earlier events, may still be written.
-    pub(super) fn fail_events(&mut self, staged: &mut Staged, failure: &CommitFailure) {
-        for (location, op) in std::mem::take(&mut staged.events).take_ops() {
-            if let Effect::Event(record) = &op.effect {
+    pub(super) fn fail_events(&mut self, staged: &mut StagedCommit, failure: &CommitFailure) {
+        for (location, entry) in std::mem::take(&mut staged.events).take_entries() {
+            if let Effect::Event(record) = &entry.effect {
                 self.release_reservation(record, location.len);
             }
         }
@@ -362,24 +373,24 @@ impl State {
     }
 
     /// Records that the outcomes of these events wait to be written, so that no event gets a second outcome.
-    pub(super) fn reserve_ends(&mut self, ends: &[Ended]) {
-        for ended in ends {
+    pub(super) fn reserve_outcomes(&mut self, outcomes: &[Ended]) {
+        for outcome in outcomes {
             let commit = Arc::clone(&self.staged.control_result);
-            self.pending_ends.insert(ended.position.0, commit);
+            self.pending_outcomes.insert(outcome.position.0, commit);
         }
     }
 
-    /// Clears the marks that [`State::reserve_ends`] has set, after the write has succeeded or failed.
-    pub(super) fn release_ends<'a>(&mut self, ends: impl IntoIterator<Item = &'a Ended>) {
-        for ended in ends {
-            self.pending_ends.remove(&ended.position.0);
+    /// Clears the marks that [`State::reserve_outcomes`] has set, after the write has succeeded or failed.
+    pub(super) fn release_outcomes<'a>(&mut self, outcomes: impl IntoIterator<Item = &'a Ended>) {
+        for outcome in outcomes {
+            self.pending_outcomes.remove(&outcome.position.0);
         }
     }
 
     /// Returns the group commit that is writing another outcome of one of these events, if there is one.
-    pub(super) fn pending_end(&self, ends: &[Ended]) -> Option<Arc<CommitResult>> {
-        let commit_of = |ended: &Ended| self.pending_ends.get(&ended.position.0);
-        ends.iter().find_map(commit_of).cloned()
+    pub(super) fn conflicting_commit(&self, outcomes: &[Ended]) -> Option<Arc<CommitResult>> {
+        let commit_of = |outcome: &Ended| self.pending_outcomes.get(&outcome.position.0);
+        outcomes.iter().find_map(commit_of).cloned()
     }
 
     /// Marks the journal as closing, and wakes all who wait for new events or for outcomes.
@@ -396,16 +407,16 @@ impl State {
         if self.is_closing {
             return Err(AppendError::Closing);
         }
-        match &self.refusal {
+        match &self.write_failure {
             Some(failure) => Err(failure.clone().into()),
             None => Ok(()),
         }
     }
 
     /// Returns an epoch for these buckets that is higher than any that was stored for them or waits to be stored.
-    pub(super) fn next_epoch(&mut self, buckets: impl Iterator<Item = u16>) -> Epoch {
+    pub(super) fn allocate_epoch(&mut self, buckets: impl Iterator<Item = u16>) -> Epoch {
         let stored = buckets
-            .filter_map(|bucket| self.index.epoch(bucket))
+            .filter_map(|bucket| self.index.stored_claim(bucket))
             .map(|(epoch, _)| epoch.0);
         self.last_epoch = stored.max().unwrap_or(0).max(self.last_epoch) + 1;
         Epoch(self.last_epoch)

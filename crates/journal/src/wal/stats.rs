@@ -7,12 +7,12 @@ impl Engine {
         let state = self.state();
         let now = self.clock.now();
         let oldest_key = state.index.keys.oldest_accepted_at();
-        let refusal = state.refusal.clone().map(AppendError::from);
+        let refusal = state.write_failure.clone().map(AppendError::from);
         Stats {
             disk_bytes: state.disk_bytes(),
             limit_bytes: self.options.total_bytes,
             live_bytes: state.live_bytes(),
-            room_bytes: self.room_bytes(&state),
+            room_bytes: self.free_bytes(&state),
             segments: to_u64(state.index.segments.len()),
             backlog: state.index.backlog,
             keys: to_u64(state.index.keys.len()),

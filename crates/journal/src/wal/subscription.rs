@@ -11,7 +11,7 @@ use super::{
     engine::Engine,
     entry,
     index::to_u64,
-    read::{Entry, read_off_thread},
+    read::{ReadResult, read_entries},
     stage::State,
 };
 use crate::{Claim, Ended, Fenced, FetchLimit, Fetched, Subscription, SubscriptionError};
@@ -45,9 +45,9 @@ impl Drop for WalSubscription {
 
 /// Events that a fetch reads next, and where they are.
 struct FetchPlan {
-    number: u32,
+    ingestor_id: u32,
     positions: Vec<u64>,
-    sources: Vec<super::read::Source>,
+    sources: Vec<super::read::EntrySource>,
 }
 
 /// An Ingestor's queue of events in a bucket that this core has claimed, with the epoch of the claim.
@@ -55,7 +55,7 @@ struct FetchPlan {
 struct ClaimedQueue {
     epoch: Epoch,
     /// Index of the queue's Ingestor in the journal; `None` if the journal knows nothing of it.
-    number: Option<u32>,
+    ingestor_id: Option<u32>,
 }
 
 impl WalSubscription {
@@ -80,7 +80,7 @@ impl WalSubscription {
         let bucket = Bucket::of(ingestor);
         let Some(epoch) = self.claimed_epoch(state, bucket) else {
             // The error names the bucket's owner, or epoch 0 and an empty name if no core ever claimed the bucket.
-            let stored = state.index.epoch(bucket.0).cloned();
+            let stored = state.index.stored_claim(bucket.0).cloned();
             let (epoch, holder) = stored.unwrap_or_else(|| (Epoch(0), Holder("".into())));
             return Err(Fenced {
                 bucket,
@@ -91,7 +91,7 @@ impl WalSubscription {
         };
         Ok(ClaimedQueue {
             epoch,
-            number: state.index.number_of(ingestor),
+            ingestor_id: state.index.ingestor_id(ingestor),
         })
     }
 
@@ -124,9 +124,9 @@ impl WalSubscription {
         if let Some(fenced) = subscriber.pop_lost_bucket() {
             return Err(fenced.into());
         }
-        let dirty = std::mem::take(&mut subscriber.dirty_queues);
-        let queues = dirty.into_iter().filter_map(|number| {
-            let ingestor = state.index.ingestor(number)?;
+        let ready_ids = std::mem::take(&mut subscriber.ready_ingestors);
+        let queues = ready_ids.into_iter().filter_map(|ingestor_id| {
+            let ingestor = state.index.ingestor(ingestor_id)?;
             let is_held = subscriber.epoch(ingestor.bucket).is_some();
             (is_held && !ingestor.queue.is_empty()).then(|| ingestor.uid.clone())
         });
@@ -141,20 +141,24 @@ impl WalSubscription {
         limit: FetchLimit,
     ) -> Result<Option<FetchPlan>, SubscriptionError> {
         let state = self.engine.state();
-        let Some(number) = self.claimed_queue(&state, ingestor)?.number else {
+        let Some(ingestor_id) = self.claimed_queue(&state, ingestor)?.ingestor_id else {
             return Ok(None);
         };
-        let Some(queue) = state.index.ingestor(number).map(|ingestor| &ingestor.queue) else {
+        let Some(queue) = state
+            .index
+            .ingestor(ingestor_id)
+            .map(|ingestor| &ingestor.queue)
+        else {
             return Ok(None);
         };
         let mut plan = FetchPlan {
-            number,
+            ingestor_id,
             positions: Vec::new(),
             sources: Vec::new(),
         };
         let mut bytes = 0;
-        let records = usize::try_from(limit.records.get()).unwrap_or(usize::MAX);
-        for slot in queue.iter_after(after).take(records) {
+        let max_records = usize::try_from(limit.records.get()).unwrap_or(usize::MAX);
+        for slot in queue.iter_after(after).take(max_records) {
             plan.positions.push(slot.position);
             plan.sources.push(state.entry_source(slot.location));
             // An entry is a little longer than its body, so this may stop early; the next round fetches the rest.
@@ -201,16 +205,16 @@ impl WalSubscription {
             let Some(plan) = self.plan_fetch(&ingestor, after, round_limit)? else {
                 return Ok(Fetched { records, end: true });
             };
-            let entries = read_off_thread(plan.sources, self.engine.seed).await;
+            let entries = read_entries(plan.sources, self.engine.crc_seed).await;
             for (position, entry) in plan.positions.into_iter().zip(entries) {
                 after = Some(position);
                 let event = match entry {
-                    Entry::Payload(_, payload) => entry::read_event(&payload),
-                    Entry::Damaged => None,
-                    Entry::Failed(error) => return stop_early(records, &error.to_string()),
+                    ReadResult::Payload(_, payload) => entry::read_event(&payload),
+                    ReadResult::Damaged => None,
+                    ReadResult::Failed(error) => return stop_early(records, &error.to_string()),
                 };
                 let Some(event) = event else {
-                    if self.engine.confirm_damaged(plan.number, position) {
+                    if self.engine.confirm_damaged(plan.ingestor_id, position) {
                         continue;
                     }
                     return stop_early(records, FLAKY_READ);
@@ -237,15 +241,15 @@ impl WalSubscription {
         ingestor: &IngestorUid,
     ) -> Result<Option<Millis>, SubscriptionError> {
         let mut state = self.engine.state();
-        let number = self.claimed_queue(&state, ingestor)?.number;
-        let queue = number.and_then(|number| state.index.ingestor_mut(number));
-        Ok(queue.and_then(|ingestor| ingestor.queue.oldest()))
+        let ingestor_id = self.claimed_queue(&state, ingestor)?.ingestor_id;
+        let known = ingestor_id.and_then(|ingestor_id| state.index.ingestor_mut(ingestor_id));
+        Ok(known.and_then(|ingestor| ingestor.queue.oldest_accepted_at()))
     }
 }
 
 impl Subscription for WalSubscription {
     fn log(&self) -> LogId {
-        self.engine.log
+        self.engine.log_id
     }
 
     fn claim(&self, claims: Vec<Claim>) -> BoxFuture<'_, Result<Vec<Fenced>, SubscriptionError>> {
@@ -295,6 +299,6 @@ impl Subscription for WalSubscription {
         ingestor: &IngestorUid,
         ends: Vec<Ended>,
     ) -> BoxFuture<'_, Result<(), SubscriptionError>> {
-        self.commit_ends(ingestor.clone(), ends).boxed()
+        self.commit_outcomes(ingestor.clone(), ends).boxed()
     }
 }

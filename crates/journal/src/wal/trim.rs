@@ -11,28 +11,28 @@ use tracing::{debug, warn};
 
 use super::{
     commit_result::CommitFailure,
-    engine::{Engine, Io},
-    entry::{self, CompactKey, LetterEntry},
-    format::{EntryHeader, EntryLocation, Kind, SegmentId},
-    scan::{Item, Scanner},
-    stage::{Effect, Moved, Staged, StagedBatch, State},
+    engine::{Engine, WriterState},
+    entry::{self, CompactKey, DeadLetterEntry},
+    format::{EntryHeader, EntryKind, EntryLocation, SegmentId},
+    scan::{ScanItem, Scanner},
+    stage::{Effect, MovedEntry, StagedBatch, StagedCommit, State},
 };
 use base::{IngestorUid, Millis};
 
 /// The segment that is being freed, and how far it was read.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Trim {
+pub(super) struct TrimProgress {
     segment: SegmentId,
-    progress: Option<(u64, u64)>,
+    scan_position: Option<(u64, u64)>,
     /// True if the whole segment was read and its entries that are still needed were written again.
-    is_read: bool,
+    is_fully_read: bool,
 }
 
 /// Maximum number of bytes of old entries that one group commit copies, so that its callers don't wait long.
-const CARRY_MAX: usize = 1024 * 1024;
+const MAX_COPY_BYTES: usize = 1024 * 1024;
 
 /// Minimum number of bytes of old segments that one attempt reads, so that space is freed even if little is written.
-const READ_MIN: u64 = 256 * 1024;
+const MIN_TRIM_BUDGET: u64 = 256 * 1024;
 
 impl Engine {
     /// Returns how many bytes of old segments trimming (compaction) should read in this round. `None`: the disk holds
@@ -41,119 +41,133 @@ impl Engine {
     /// The goal is disk ≤ 2 × live + 2 segments: one of the two is being written, and the other may just have been
     /// closed. Trimming begins at 1.5 × live. The budget is a multiple of the bytes that were appended or freed since
     /// the last round, and the multiple grows with the amount of dead data.
-    fn trim_budget(&self, io: &Io) -> Option<u64> {
-        let active = io.active.as_ref().filter(|_| io.trim_failed_at.is_none())?;
+    fn trim_budget(&self, writer: &WriterState) -> Option<u64> {
+        let active = writer
+            .active
+            .as_ref()
+            .filter(|_| writer.trim_failed_at.is_none())?;
         let state = self.state();
-        let live = state.live_bytes();
+        let live_bytes = state.live_bytes();
         let active_bytes = state.index.segment(active.id).bytes;
-        let closed = state.disk_bytes() - active_bytes;
+        let closed_bytes = state.disk_bytes() - active_bytes;
         drop(state);
         // In a nearly full journal, the size limit lowers the goal of 2 × live.
         let options = &self.options;
         let usable = options
             .total_bytes
             .saturating_sub(2 * options.segment_bytes);
-        let bound = (2 * live).min(usable).max(live);
-        let threshold = live + (bound - live) / 2;
-        if closed <= threshold {
+        let goal = (2 * live_bytes).min(usable).max(live_bytes);
+        let threshold = live_bytes + (goal - live_bytes) / 2;
+        if closed_bytes <= threshold {
             return None;
         }
-        let urgency = (closed - threshold).saturating_mul(16) / (bound - threshold).max(1);
-        let room = (self.options.segment_bytes / 4 * 3)
+        let urgency = (closed_bytes - threshold).saturating_mul(16) / (goal - threshold).max(1);
+        let segment_room = (self.options.segment_bytes / 4 * 3)
             .saturating_sub(active.len)
             .max(self.options.segment_bytes / 64);
         // How much to read per appended byte, so that the excess is gone before three quarters of
         // this segment are full.
-        let excess = closed.saturating_sub(bound).saturating_mul(4) / room;
-        let factor = urgency.clamp(1, 16).max(excess).min(1024);
-        Some(io.churn_bytes.saturating_mul(factor).max(READ_MIN))
+        let catch_up_factor = closed_bytes.saturating_sub(goal).saturating_mul(4) / segment_room;
+        let factor = urgency.clamp(1, 16).max(catch_up_factor).min(1024);
+        Some(
+            writer
+                .churn_bytes
+                .saturating_mul(factor)
+                .max(MIN_TRIM_BUDGET),
+        )
     }
 
-    pub(super) fn wants_trim(&self, io: &Io) -> bool {
-        self.trim_budget(io).is_some()
+    pub(super) fn wants_trim(&self, writer: &WriterState) -> bool {
+        self.trim_budget(writer).is_some()
     }
 
     /// Does one round of trimming (compaction): removes old segments that are no longer needed, and reads on in the
     /// oldest one. Returns copies of its live entries, which the caller must write before any new entries.
-    pub(super) fn trim(&self, io: &mut Io, now: Millis) -> Staged {
+    pub(super) fn trim(&self, writer: &mut WriterState, now: Millis) -> StagedCommit {
         let live = self.state().index.live_bytes;
-        io.churn_bytes += io.last_live_bytes.saturating_sub(live);
-        io.last_live_bytes = live;
-        if io.trim_failed_at.is_none() {
-            self.remove_trimmed_segment(io, now);
-            self.remove_dead_segments(io, now);
+        writer.churn_bytes += writer.last_live_bytes.saturating_sub(live);
+        writer.last_live_bytes = live;
+        if writer.trim_failed_at.is_none() {
+            self.remove_trimmed_segment(writer, now);
+            self.remove_dead_segments(writer, now);
         }
         let budget = self
-            .trim_budget(io)
-            .or_else(|| self.budget_when_disk_full(io));
-        io.churn_bytes = 0;
+            .trim_budget(writer)
+            .or_else(|| self.budget_when_disk_full(writer));
+        writer.churn_bytes = 0;
         let Some(mut budget) = budget else {
-            return Staged::default();
+            return StagedCommit::default();
         };
-        let mut carried = Staged::default();
-        while budget > 0 && carried.control.bytes.len() < CARRY_MAX {
-            let Some((id, _)) = self.oldest_closed_segment(io) else {
+        let mut copies = StagedCommit::default();
+        while budget > 0 && copies.control.bytes.len() < MAX_COPY_BYTES {
+            let Some((id, _)) = self.oldest_closed_segment(writer) else {
                 break;
             };
-            let trim = io.trim.filter(|trim| trim.segment == id).unwrap_or(Trim {
-                segment: id,
-                progress: None,
-                is_read: false,
-            });
-            if trim.is_read {
+            let trim = writer
+                .trim
+                .filter(|trim| trim.segment == id)
+                .unwrap_or(TrimProgress {
+                    segment: id,
+                    scan_position: None,
+                    is_fully_read: false,
+                });
+            if trim.is_fully_read {
                 // The last entries of this segment are written in this round, so it is removed in the next one.
                 break;
             }
-            match self.copy_live_entries(trim, &mut carried.control, budget) {
+            match self.copy_live_entries(trim, &mut copies.control, budget) {
                 Ok((next, bytes_read)) => {
-                    io.trim = Some(next);
+                    writer.trim = Some(next);
                     budget = budget.saturating_sub(bytes_read.max(1));
                 }
                 Err(error) => {
                     // The segment stays. The next attempt skips the copied entries, because their locations differ.
                     warn!(%error, segment = id, "reading a segment to trim it failed");
-                    io.trim = None;
-                    io.trim_failed_at = Some(now);
+                    writer.trim = None;
+                    writer.trim_failed_at = Some(now);
                     break;
                 }
             }
         }
-        carried
+        copies
     }
 
     /// Removes the oldest segments as long as no entry in them is needed, even if there is enough disk space.
-    fn remove_dead_segments(&self, io: &mut Io, now: Millis) {
-        while let Some((id, true)) = self.oldest_closed_segment(io)
-            && self.remove_segment(io, id, now)
+    fn remove_dead_segments(&self, writer: &mut WriterState, now: Millis) {
+        while let Some((id, true)) = self.oldest_closed_segment(writer)
+            && self.remove_segment(writer, id, now)
         {
-            io.trim = io.trim.filter(|trim| trim.segment != id);
+            writer.trim = writer.trim.filter(|trim| trim.segment != id);
         }
     }
 
     /// Returns the trimming budget for a full disk: one segment's worth of bytes to read. `None`: the disk isn't full,
     /// no segment is open for the copies, or trimming has just failed.
-    fn budget_when_disk_full(&self, io: &Io) -> Option<u64> {
-        io.active.as_ref().filter(|_| io.trim_failed_at.is_none())?;
-        let refusal = self.state().refusal.clone();
+    fn budget_when_disk_full(&self, writer: &WriterState) -> Option<u64> {
+        writer
+            .active
+            .as_ref()
+            .filter(|_| writer.trim_failed_at.is_none())?;
+        let refusal = self.state().write_failure.clone();
         (refusal == Some(CommitFailure::NoSpace)).then_some(self.options.segment_bytes)
     }
 
     /// Returns the oldest segment, and whether it has no live entries. `None`: it is also the newest segment.
-    fn oldest_closed_segment(&self, io: &Io) -> Option<(SegmentId, bool)> {
+    fn oldest_closed_segment(&self, writer: &WriterState) -> Option<(SegmentId, bool)> {
         let state = self.state();
         let (id, segment) = state.index.segments.first_key_value()?;
-        (*id != io.newest_segment()?).then_some((*id, segment.live_entries == 0))
+        (*id != writer.newest_segment()?).then_some((*id, segment.live_entries == 0))
     }
 
     /// Removes the segment that was read completely, once its entries that are still needed are durable elsewhere.
-    fn remove_trimmed_segment(&self, io: &mut Io, now: Millis) {
-        let Some(trim) = io.trim.filter(|trim| trim.is_read) else {
+    fn remove_trimmed_segment(&self, writer: &mut WriterState, now: Millis) {
+        let Some(trim) = writer.trim.filter(|trim| trim.is_fully_read) else {
             return;
         };
         let mut state = self.state();
         let lost = match state.index.segment(trim.segment).live_entries {
             0 => 0,
-            _ => state.index.lose_segment(trim.segment),
+            _ => state.index.drop_lost_entries(trim.segment),
         };
         drop(state);
         if lost > 0 {
@@ -166,8 +180,8 @@ impl Engine {
         if self.restore_specs(trim.segment) {
             return;
         }
-        if self.remove_segment(io, trim.segment, now) {
-            io.trim = None;
+        if self.remove_segment(writer, trim.segment, now) {
+            writer.trim = None;
         }
     }
 
@@ -183,9 +197,11 @@ impl Engine {
             let mut payload = Vec::new();
             entry::put_spec(&mut payload, &uid, &spec.text);
             let (from, digest) = (spec.location, spec.digest);
-            let kind = Moved::Spec { digest };
+            let kind = MovedEntry::Spec { digest };
             let effect = Effect::Moved { from, kind };
-            staged.control.push(self, Kind::Spec, 0, &payload, effect);
+            staged
+                .control
+                .push(self, EntryKind::Spec, 0, &payload, effect);
             has_lost_specs = true;
         }
         has_lost_specs
@@ -195,117 +211,127 @@ impl Engine {
     /// progress and the number of bytes read.
     fn copy_live_entries(
         &self,
-        trim: Trim,
+        trim: TrimProgress,
         out: &mut StagedBatch,
         budget: u64,
-    ) -> io::Result<(Trim, u64)> {
+    ) -> io::Result<(TrimProgress, u64)> {
         let state = self.state();
         let file = state.files.get(&trim.segment).map(Arc::clone);
         let end = state.index.segment(trim.segment).bytes;
         drop(state);
-        let done = Trim {
-            is_read: true,
+        let done = TrimProgress {
+            is_fully_read: true,
             ..trim
         };
         let Some(file) = file else {
             return Ok((done, 0));
         };
-        let mut scanner = Scanner::new(file.as_ref(), self.seed, trim.segment, end, end);
-        if let Some(progress) = trim.progress {
+        let mut scanner = Scanner::new(file.as_ref(), self.crc_seed, trim.segment, end, end);
+        if let Some(progress) = trim.scan_position {
             scanner = scanner.resume(progress);
         }
-        let from = scanner.progress().0;
+        let start_offset = scanner.progress().0;
         loop {
             match scanner.next()? {
-                Some(Item::Entry {
+                Some(ScanItem::Entry {
                     header,
                     location,
                     payload,
                 }) => {
-                    let carried = self.state().entry_to_carry(&header, location, payload);
-                    if let Some(entry) = carried {
+                    let copy = self.state().copy_if_live(&header, location, payload);
+                    if let Some(entry) = copy {
                         let (from, kind) = (location, entry.moved);
                         let effect = Effect::Moved { from, kind };
                         out.push(self, entry.kind, entry.position, &entry.payload, effect);
                     }
                 }
-                Some(Item::Batch(_) | Item::Damage) => {}
-                Some(Item::Torn { .. }) | None => {
+                Some(ScanItem::Batch(_) | ScanItem::Damage) => {}
+                Some(ScanItem::TornWrite { .. }) | None => {
                     debug!(segment = trim.segment, "read a segment that is trimmed");
-                    return Ok((done, scanner.progress().0.saturating_sub(from)));
+                    return Ok((done, scanner.progress().0.saturating_sub(start_offset)));
                 }
             }
             let progress = scanner.progress();
-            let bytes_read = progress.0.saturating_sub(from);
-            if bytes_read >= budget || out.bytes.len() >= CARRY_MAX {
+            let bytes_read = progress.0.saturating_sub(start_offset);
+            if bytes_read >= budget || out.bytes.len() >= MAX_COPY_BYTES {
                 let progress = Some(progress);
-                return Ok((Trim { progress, ..trim }, bytes_read));
+                return Ok((
+                    TrimProgress {
+                        scan_position: progress,
+                        ..trim
+                    },
+                    bytes_read,
+                ));
             }
         }
     }
 }
 
 /// An old entry of the journal that is written again, so that its segment file can be removed.
-struct Carried<'a> {
-    kind: Kind,
+struct EntryCopy<'a> {
+    kind: EntryKind,
     position: u64,
     payload: Cow<'a, [u8]>,
-    moved: Moved,
+    moved: MovedEntry,
 }
 
 impl State {
     /// Returns what must be copied of an old journal entry before its file is removed. `None`: the entry isn't
     /// needed any more, or was copied already.
-    fn entry_to_carry<'a>(
+    fn copy_if_live<'a>(
         &self,
         header: &EntryHeader,
         location: EntryLocation,
         payload: &'a [u8],
-    ) -> Option<Carried<'a>> {
+    ) -> Option<EntryCopy<'a>> {
         let position = header.position;
-        let verbatim = |kind, position, moved| Carried {
+        let verbatim = |kind, position, moved| EntryCopy {
             kind,
             position,
             payload: Cow::Borrowed(payload),
             moved,
         };
         match header.kind {
-            Kind::Event | Kind::CarriedEvent => self.carried_event(position, location, payload),
-            Kind::Key => {
-                let is_live = self.is_key_live_at(position, location);
-                is_live.then(|| verbatim(Kind::Key, position, Moved::Key { position }))
+            EntryKind::Event | EntryKind::CopiedEvent => {
+                self.copy_event(position, location, payload)
             }
-            Kind::Letter => self.carried_letter(position, location, payload),
-            Kind::Spec => {
+            EntryKind::Key => {
+                let is_live = self.is_key_live_at(position, location);
+                is_live.then(|| verbatim(EntryKind::Key, position, MovedEntry::Key { position }))
+            }
+            EntryKind::DeadLetters => self.copy_dead_letters(position, location, payload),
+            EntryKind::Spec => {
                 let (_, text) = entry::read_spec(payload)?;
                 let digest = base::SpecDigest::of(text);
                 let is_live = self.index.spec(&digest)?.location == location;
                 // Position 0 says that this entry doesn't put the spec in force: another may be in force by now.
-                is_live.then(|| verbatim(Kind::Spec, 0, Moved::Spec { digest }))
+                is_live.then(|| verbatim(EntryKind::Spec, 0, MovedEntry::Spec { digest }))
             }
             // These are never copied: the snapshot at the head of every later segment holds what they say.
-            Kind::Commit | Kind::Epochs | Kind::Tally | Kind::Forget => None,
+            EntryKind::Commit | EntryKind::Claim | EntryKind::Snapshot | EntryKind::Deletion => {
+                None
+            }
         }
     }
 
     /// Returns what must be copied of an event before its segment is removed: the whole event until a core has
     /// processed it, and then only its idempotency key, as long as that is remembered. `None`: nothing.
-    fn carried_event<'a>(
+    fn copy_event<'a>(
         &self,
         position: u64,
         location: EntryLocation,
         payload: &'a [u8],
-    ) -> Option<Carried<'a>> {
+    ) -> Option<EntryCopy<'a>> {
         let head = entry::read_event_head(payload)?;
         let uid = IngestorUid(head.ingestor.into());
-        let ingestor = self.index.number_of(&uid)?;
-        let slot = self.index.queued(ingestor, position);
+        let ingestor = self.index.ingestor_id(&uid)?;
+        let slot = self.index.queued_event(ingestor, position);
         if slot.is_some_and(|slot| slot.location == location) {
-            return Some(Carried {
-                kind: Kind::CarriedEvent,
+            return Some(EntryCopy {
+                kind: EntryKind::CopiedEvent,
                 position,
                 payload: Cow::Borrowed(payload),
-                moved: Moved::Record { ingestor, position },
+                moved: MovedEntry::Record { ingestor, position },
             });
         }
         if !self.is_key_live_at(position, location) {
@@ -315,59 +341,59 @@ impl State {
         let key = CompactKey {
             ingestor: head.ingestor,
             hash,
-            payload: head.payload,
+            payload_digest: head.payload_digest,
             spec: head.spec,
             accepted_at: head.accepted_at,
             window_ms,
-            end: self.index.keys.end_of(position),
+            outcome: self.index.keys.outcome_of(position),
             named: head.named,
             event_id: head.event_id,
         };
         let mut compact = Vec::new();
         entry::put_key(&mut compact, &key);
-        Some(Carried {
-            kind: Kind::Key,
+        Some(EntryCopy {
+            kind: EntryKind::Key,
             position,
             payload: Cow::Owned(compact),
-            moved: Moved::Key { position },
+            moved: MovedEntry::Key { position },
         })
     }
 
     /// Returns the entry with an event and its dead letters, to be copied before its old journal file is removed.
     /// Each dead letter is marked if it was replayed. `None`: the entry isn't needed any more.
-    fn carried_letter(
+    fn copy_dead_letters(
         &self,
         position: u64,
         location: EntryLocation,
         payload: &[u8],
-    ) -> Option<Carried<'static>> {
-        let letters = self.index.letters.get(&position)?;
+    ) -> Option<EntryCopy<'static>> {
+        let letters = self.index.dead_letters.get(&position)?;
         if letters.location != location {
             return None;
         }
-        let entry = entry::read_letter(payload)?;
+        let entry = entry::read_dead_letters(payload)?;
         let marked = entry.letters.into_iter().map(|(letter, _)| {
-            let replayed = letters.items.contains(&(letter.index, true));
+            let replayed = letters.replayed_by_item.contains(&(letter.index, true));
             (letter, replayed)
         });
-        let carried = LetterEntry {
+        let copy = DeadLetterEntry {
             epoch: None,
             letters: marked.collect(),
             ..entry
         };
         let mut encoded = Vec::with_capacity(payload.len());
-        entry::put_letter(&mut encoded, &carried);
-        Some(Carried {
-            kind: Kind::Letter,
+        entry::put_dead_letters(&mut encoded, &copy);
+        Some(EntryCopy {
+            kind: EntryKind::DeadLetters,
             position,
             payload: Cow::Owned(encoded),
-            moved: Moved::Letter { position },
+            moved: MovedEntry::Letter { position },
         })
     }
 
     /// Returns whether the entry at `location` is still needed for the idempotency key of a processed event.
     fn is_key_live_at(&self, position: u64, location: EntryLocation) -> bool {
         let key = self.index.keys.by_position(position);
-        key.is_some_and(|key| key.is_ended() && key.location == location)
+        key.is_some_and(|key| key.has_outcome() && key.location == location)
     }
 }

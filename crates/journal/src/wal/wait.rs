@@ -9,29 +9,29 @@ use base::{Position, RecordId};
 impl Wal {
     /// Waits until an event is processed and returns its outcome, for [`Log::ended`](crate::port::Log::ended).
     /// Returns `None` if the outcome is forgotten, or the journal closes.
-    pub(super) async fn wait_for_end(&self, record: RecordId) -> Option<Ended> {
+    pub(super) async fn wait_for_outcome(&self, record: RecordId) -> Option<Ended> {
         let position = record.position.0;
-        let (token, answer) = {
+        let (waiter_id, answer) = {
             let mut state = self.engine.state();
-            if record.log != self.engine.log {
+            if record.log != self.engine.log_id {
                 return None;
             }
-            match state.known_end(position) {
+            match state.known_outcome(position) {
                 Some(ended) => return Some(ended),
                 None if state.is_closing || !state.is_unfinished(position) => return None,
                 None => {}
             }
-            let token = state.next_waiter;
-            state.next_waiter += 1;
+            let waiter_id = state.next_waiter_id;
+            state.next_waiter_id += 1;
             let (sender, answer) = oneshot::channel();
             let waiters = state.waiters.entry(position).or_default();
-            waiters.push((token, sender));
-            (token, answer)
+            waiters.push((waiter_id, sender));
+            (waiter_id, answer)
         };
         let _guard = WaiterGuard {
             engine: &self.engine,
             position,
-            token,
+            waiter_id,
         };
         answer.await.ok()
     }
@@ -41,14 +41,14 @@ impl Wal {
 struct WaiterGuard<'a> {
     engine: &'a Engine,
     position: u64,
-    token: u64,
+    waiter_id: u64,
 }
 
 impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
         let mut state = self.engine.state();
         if let Some(waiters) = state.waiters.get_mut(&self.position) {
-            waiters.retain(|(token, _)| *token != self.token);
+            waiters.retain(|(waiter_id, _)| *waiter_id != self.waiter_id);
             if waiters.is_empty() {
                 state.waiters.remove(&self.position);
             }
@@ -58,11 +58,11 @@ impl Drop for WaiterGuard<'_> {
 
 impl State {
     /// Returns the outcome of an event, as long as the event's idempotency key is remembered.
-    fn known_end(&self, position: u64) -> Option<Ended> {
-        let (end, items) = self.index.keys.end_of(position)?;
+    fn known_outcome(&self, position: u64) -> Option<Ended> {
+        let (outcome, items) = self.index.keys.outcome_of(position)?;
         Some(Ended {
             position: Position(position),
-            end,
+            end: outcome,
             items,
             letters: Vec::new(),
             observation: None,
@@ -71,8 +71,8 @@ impl State {
 
     /// Returns whether the event at `position` is still queued. Searches all queues unless the event is recent.
     fn is_unfinished(&self, position: u64) -> bool {
-        if let Some(number) = self.recent_events.get(position) {
-            return self.index.queued(number, position).is_some();
+        if let Some(ingestor_id) = self.recent_events.get(position) {
+            return self.index.queued_event(ingestor_id, position).is_some();
         }
         let mut ingestors = self.index.ingestors.iter();
         ingestors.any(|ingestor| ingestor.queue.get(position).is_some())

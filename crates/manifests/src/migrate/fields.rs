@@ -164,7 +164,7 @@ fn collect_unmapped(value: &Value, path: &str, unmapped: &mut Vec<UnmappedField>
         }
         _ => unmapped.push(UnmappedField {
             field: format!("spec.{path}"),
-            advice: replacement.map_or("nothing does the same", |(_, why)| why),
+            advice: replacement.map_or("nothing does the same", |(_, advice)| advice),
         }),
     }
 }

@@ -163,9 +163,9 @@ fn convert_webhook(
     let has_global_limit = old.take_bool("rateLimit.enabled") != Some(false);
     let mut limit = Map::new();
     for field in ["requestsPerSecond", "burst"] {
-        let of_webhook = old.take_number(&format!("webhook.rateLimit.{field}"));
+        let own_limit = old.take_number(&format!("webhook.rateLimit.{field}"));
         let global = old.take_number(&format!("rateLimit.{field}"));
-        if let Some(number) = of_webhook.or_else(|| global.filter(|_| has_global_limit)) {
+        if let Some(number) = own_limit.or_else(|| global.filter(|_| has_global_limit)) {
             set(&mut limit, field, mapping::round_to_count(number));
         }
     }

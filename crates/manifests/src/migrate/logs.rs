@@ -59,12 +59,12 @@ pub(super) fn add_mapping(old: &mut Fields, spec: &mut Map<String, Value>) {
 fn take_patterns(old: &mut Fields) -> Vec<Pattern> {
     let mut patterns = Vec::new();
     for index in 0..mapping::MAX_LIST_ITEMS {
-        let at = |field: &str| format!("logs.patterns.{index}.{field}");
-        if let Some(regex) = old.take_text(&at("regex")) {
-            let priority = old.take_number(&at("priority")).unwrap_or(0.5);
+        let path_of = |field: &str| format!("logs.patterns.{index}.{field}");
+        if let Some(regex) = old.take_text(&path_of("regex")) {
+            let priority = old.take_number(&path_of("priority")).unwrap_or(0.5);
             patterns.push(Pattern {
                 condition: format!("body.matches({})", cel_literal(regex)),
-                event_type: old.take_text(&at("type")),
+                event_type: old.take_text(&path_of("type")),
                 severity: mapping::severity_by_priority(priority),
             });
         }

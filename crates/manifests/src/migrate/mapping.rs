@@ -73,10 +73,10 @@ pub(super) fn cel_literal(value: impl Into<Value>) -> String {
 }
 
 /// Converts a path in Zen Watcher's mapping, such as `$.report.summary`, to a CEL expression.
-fn path_to_cel(from: &str) -> Option<String> {
-    let from = from.strip_prefix("$.").unwrap_or(from);
+fn path_to_cel(path: &str) -> Option<String> {
+    let path = path.strip_prefix("$.").unwrap_or(path);
     let mut expression = "body".to_owned();
-    for part in from.split('.') {
+    for part in path.split('.') {
         let is_allowed =
             |char: char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-' | '/');
         if part.is_empty() || !part.chars().all(is_allowed) {
@@ -102,14 +102,14 @@ pub(super) fn convert_spec(
     // Mapping rules are in `normalization`, and in the `mapping` of each destination that writes Observations.
     let mut sections = vec!["normalization".to_owned()];
     for index in 0..MAX_LIST_ITEMS {
-        let at = |field: &str| format!("destinations.{index}.{field}");
-        let resource = old.peek_text(&at("gvr.resource"));
-        let resource = resource.or_else(|| old.peek_text(&at("value")));
+        let path_of = |field: &str| format!("destinations.{index}.{field}");
+        let resource = old.peek_text(&path_of("gvr.resource"));
+        let resource = resource.or_else(|| old.peek_text(&path_of("value")));
         if resource == Some("observations") {
             for field in ["type", "name", "value", "gvr"] {
-                old.take(&at(field));
+                old.take(&path_of(field));
             }
-            sections.push(at("mapping"));
+            sections.push(path_of("mapping"));
         }
     }
     let mut spec = Map::new();
@@ -188,13 +188,13 @@ fn field_mappings(old: &mut Fields, sections: &[String]) -> BTreeMap<String, Str
     let mut mapped = BTreeMap::new();
     for section in sections {
         for index in 0..MAX_LIST_ITEMS {
-            let at = |field: &str| format!("{section}.fieldMapping.{index}.{field}");
-            let Some(path) = old.peek_text(&at("from")).and_then(path_to_cel) else {
+            let path_of = |field: &str| format!("{section}.fieldMapping.{index}.{field}");
+            let Some(path) = old.peek_text(&path_of("from")).and_then(path_to_cel) else {
                 continue;
             };
-            let value = with_transform(old, &at("transform"), path);
-            old.take(&at("from"));
-            if let Some(name) = old.take_text(&at("to")) {
+            let value = with_transform(old, &path_of("transform"), path);
+            old.take(&path_of("from"));
+            if let Some(name) = old.take_text(&path_of("to")) {
                 mapped.entry(name).or_insert(value);
             }
         }
@@ -247,7 +247,7 @@ fn convert_filters(old: &mut Fields) -> Vec<Value> {
         return Vec::new();
     }
     let mut filters = Vec::new();
-    let mut add =
+    let mut add_filter =
         |name: &str, keep_if: String| filters.push(json!({ "name": name, "keepIf": keep_if }));
     let by_priority = take_first(&sections, "minPriority", |path| old.take_number(path));
     let by_name = take_first(&sections, "minSeverity", |path| old.take_text(path));
@@ -258,7 +258,7 @@ fn convert_filters(old: &mut Fields) -> Vec<Value> {
         // The names are ordered from the highest down. An unknown `lowest` matches none, so all severities are kept.
         let down_to_lowest = names.split_inclusive(|name| *name == lowest).next();
         let list = cel_literal(down_to_lowest.unwrap_or_default());
-        add("severity", format!("event.severity in {list}"));
+        add_filter("severity", format!("event.severity in {list}"));
     }
     for (field, name, value) in [
         ("Severity", "severities", "event.severity"),
@@ -285,11 +285,11 @@ fn convert_filters(old: &mut Fields) -> Vec<Value> {
         let mut excluded = take_list(format!("exclude{field}"));
         excluded.extend(take_list(format!("ignore{field}")));
         if !included.is_empty() {
-            add(name, format!("{value} in {}", cel_literal(included)));
+            add_filter(name, format!("{value} in {}", cel_literal(included)));
         }
         if !excluded.is_empty() {
             let list = cel_literal(excluded);
-            add(&format!("no-{name}"), format!("!({value} in {list})"));
+            add_filter(&format!("no-{name}"), format!("!({value} in {list})"));
         }
     }
     filters

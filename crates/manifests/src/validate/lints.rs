@@ -46,19 +46,19 @@ pub(super) fn lint<'a>(
 ) -> Vec<(&'a Document, Complaint)> {
     // The oldest Ingestor owns a contested path. Files have no creation times, so the name decides, as it does on a
     // server between two Ingestors that were created in the same second.
-    let mut ageless: Vec<_> = accepted
+    let mut undated: Vec<_> = accepted
         .iter()
         .map(|entry| entry.ingestor.clone())
         .collect();
-    for (number, ingestor) in ageless.iter_mut().enumerate() {
+    for (number, ingestor) in undated.iter_mut().enumerate() {
         ingestor.metadata.uid = Some(number.to_string());
         ingestor.metadata.creation_timestamp = None;
     }
-    let (owners, secret_values) = (paths::owners(&ageless), secret_values(secrets));
+    let (owners, secret_values) = (paths::owners(&undated), secret_values(secrets));
     let mut complaints = Vec::new();
-    for (Accepted { document, ingestor }, ageless) in accepted.iter().zip(&ageless) {
+    for (Accepted { document, ingestor }, undated_copy) in accepted.iter().zip(&undated) {
         let mut faults = lint_ingestor(ingestor);
-        let owner = owners.conflict(ageless);
+        let owner = owners.conflict(undated_copy);
         faults.extend(owner.and_then(|owner| path_conflict(ingestor, &owner.name)));
         faults.extend(secret_faults(ingestor, &secret_values));
         complaints.extend(faults.into_iter().map(|fault| (*document, fault)));
@@ -76,7 +76,7 @@ fn lint_ingestor(ingestor: &Ingestor) -> Vec<Complaint> {
     }
     let mut complaints = Vec::new();
     for (index, filter) in ingestor.spec.filters.iter().enumerate() {
-        if let Some((level, why)) = constant_filter(filter, ingestor) {
+        if let Some((level, why)) = constant_filter_fault(filter, ingestor) {
             let field = format!("spec.filters[{index}].keepIf");
             let message = format!("the filter {} {why}", filter.name);
             complaints.push(Complaint::new(level, field, message));
@@ -103,7 +103,7 @@ fn missing_ttl(ingestor: &Ingestor) -> Option<Complaint> {
 
 /// Returns the fault in an Ingestor's source for which an API server would refuse to list the objects.
 fn invalid_source(ingestor: &Ingestor) -> Option<Complaint> {
-    let source = ingestor.spec.source.inside()?;
+    let source = ingestor.spec.source.in_cluster()?;
     let watched = source.watched();
     if watched.group == "core" {
         let message = "the core group has no name: leave `group` out";
@@ -122,7 +122,7 @@ fn invalid_endpoint(ingestor: &Ingestor) -> Vec<Complaint> {
             endpoint.misconfigured().collect(),
             mapping_lints::find(ingestor, Some(&endpoint)),
         ),
-        Err(_) if ingestor.spec.source.inside().is_some() => {
+        Err(_) if ingestor.spec.source.in_cluster().is_some() => {
             (Vec::new(), mapping_lints::find(ingestor, None))
         }
         Err(refusal) => (vec![refusal], Vec::new()),
@@ -142,14 +142,14 @@ fn invalid_endpoint(ingestor: &Ingestor) -> Vec<Complaint> {
 /// Warns if `auth` has the entry `none`, which accepts every request, together with other entries.
 fn auth_beside_none(ingestor: &Ingestor) -> Option<Complaint> {
     let auth = &ingestor.spec.source.webhook.as_ref()?.auth;
-    let none = auth.iter().position(|entry| entry.none.is_some())?;
+    let index = auth.iter().position(|entry| entry.none.is_some())?;
     let why = "`none` accepts every request, so the other entries have no effect";
-    (auth.len() > 1).then(|| warning(format!("spec.source.webhook.auth[{none}]"), why))
+    (auth.len() > 1).then(|| warning(format!("spec.source.webhook.auth[{index}]"), why))
 }
 
 /// Warns if `auth` accepts the tokens of a public issuer, such as GitLab, without a claim that identifies the sender.
 fn token_without_claims(ingestor: &Ingestor) -> Option<Complaint> {
-    let issuer = paths::accepts_strangers_of(ingestor)?;
+    let issuer = paths::unrestricted_issuer(ingestor)?;
     let why = format!(
         "anybody can get a token of {issuer} for this audience: demand `claims` that only your sender has, such as its email or repository"
     );
@@ -159,7 +159,7 @@ fn token_without_claims(ingestor: &Ingestor) -> Option<Complaint> {
 // === filters ===
 
 /// Returns the fault in a filter that gives the same result for every event.
-fn constant_filter(filter: &Filter, ingestor: &Ingestor) -> Option<(Level, &'static str)> {
+fn constant_filter_fault(filter: &Filter, ingestor: &Ingestor) -> Option<(Level, &'static str)> {
     let scope = Scope::REQUEST.with(Variable::Item).with(Variable::Event);
     let program = Program::compile(&filter.keep_if, scope).ok()?;
     let mut inputs = Inputs::default();
@@ -314,9 +314,9 @@ fn secret_faults(ingestor: &Ingestor, secrets: &SecretValues) -> Vec<Complaint> 
         if let Some(values) = secrets.get(&(namespace.to_owned(), name.clone())) {
             return secret_fault(auth, &field, reference, values);
         }
-        let (elsewhere, _) = secrets.keys().find(|(_, other)| other == name)?;
+        let (other_namespace, _) = secrets.keys().find(|(_, other)| other == name)?;
         let why = format!(
-            "these files have a Secret {name} in namespace {elsewhere}, not in {namespace}; \
+            "these files have a Secret {name} in namespace {other_namespace}, not in {namespace}; \
              a Secret is looked for in the Ingestor's namespace only"
         );
         Some(warning(format!("{field}.name"), why))
@@ -340,10 +340,10 @@ fn secret_fault(
         return Some(error(format!("{field}.name"), message));
     }
     let Some(key) = &reference.key else {
-        let several = Several::of(auth, values).filter(|several| several.left_out > 0)?;
-        let is_unusable = several.keys.is_empty();
+        let key_choice = Several::of(auth, values).filter(|several| several.left_out > 0)?;
+        let is_unusable = key_choice.keys.is_empty();
         let complaint = if is_unusable { error } else { warning };
-        let message = format!("the Secret {name} in these files: {several}");
+        let message = format!("the Secret {name} in these files: {key_choice}");
         return Some(complaint(format!("{field}.key"), message));
     };
     let mut names = key.names().iter();

@@ -9,7 +9,9 @@ use super::{Complaint, error};
 use api::{GROUP, crds};
 use base::Millis;
 use command::cluster::text_at;
-use embedded::store::{Action, At, Body, Fields, Limits, Request, Store, Target, Write};
+use embedded::store::{
+    Action, Body, FieldValidation, Limits, Request, RequestContext, Store, Target, WriteOptions,
+};
 
 /// Time of every request. Any moment will do: nothing that is decided here depends on the clock.
 const NOW: Millis = Millis(0);
@@ -60,8 +62,8 @@ impl Server {
             request_count: 0,
             namespaces: BTreeSet::new(),
         };
-        let at = server.next_request();
-        server.store.prepare(&at);
+        let context = server.next_context();
+        server.store.create_default_namespaces(&context);
         for crd in crds() {
             let target = Target {
                 group: "apiextensions.k8s.io".to_owned(),
@@ -70,13 +72,15 @@ impl Server {
                 ..Target::default()
             };
             let definition = serde_json::to_value(&crd).unwrap_or_default();
-            server.create(target, definition, Write::default()).ok();
+            server
+                .create(target, definition, WriteOptions::default())
+                .ok();
         }
         server
     }
 
     /// Returns what an API server would answer to the creation of `object`.
-    pub(super) fn judge(&mut self, object: &Value) -> Verdict {
+    pub(super) fn dry_run_create(&mut self, object: &Value) -> Verdict {
         let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str);
         let (Some(version), Some(kind)) = (text("/apiVersion"), text("/kind")) else {
             let why = "apiVersion and kind must be given: this is no Kubernetes object";
@@ -102,12 +106,16 @@ impl Server {
             namespace,
             ..Target::default()
         };
-        let write = |fields| Write {
+        let write = |fields| WriteOptions {
             dry_run: true,
             fields,
             repeated: Vec::new(),
         };
-        let complaints = match self.create(target.clone(), object.clone(), write(Fields::Strict)) {
+        let complaints = match self.create(
+            target.clone(),
+            object.clone(),
+            write(FieldValidation::Strict),
+        ) {
             Ok(object) => return Verdict::Accepted(object, Vec::new()),
             Err(complaints) => complaints,
         };
@@ -118,7 +126,7 @@ impl Server {
             return Verdict::Refused(complaints);
         }
         // Strict validation stops at unknown fields. A second attempt ignores them, to find the other mistakes too.
-        match self.create(target, object.clone(), write(Fields::Ignore)) {
+        match self.create(target, object.clone(), write(FieldValidation::Ignore)) {
             Ok(object) => Verdict::Accepted(object, complaints),
             Err(others) => Verdict::Refused([complaints, others].concat()),
         }
@@ -138,7 +146,7 @@ impl Server {
         });
         // The answer doesn't matter: the namespace may exist already, and where its name is
         // invalid, the object that names it is refused.
-        self.create(target, object, Write::default()).ok();
+        self.create(target, object, WriteOptions::default()).ok();
     }
 
     /// Creates an object, and returns it as it would be stored.
@@ -146,10 +154,10 @@ impl Server {
         &mut self,
         target: Target,
         object: Value,
-        write: Write,
+        write: WriteOptions,
     ) -> Result<Value, Vec<Complaint>> {
-        let (at, action) = (self.next_request(), Action::Create(object, write));
-        let answer = self.store.apply(&at, Request { target, action });
+        let (context, action) = (self.next_context(), Action::Create(object, write));
+        let answer = self.store.apply(&context, Request { target, action });
         match answer
             .map(|answer| answer.body)
             .map_err(|refusal| refusal.status())
@@ -164,9 +172,9 @@ impl Server {
 
     /// Returns the time and the random seed for the next request to the store. The seed is a counter, so runs are
     /// equal.
-    fn next_request(&mut self) -> At {
+    fn next_context(&mut self) -> RequestContext {
         self.request_count += 1;
-        At {
+        RequestContext {
             now: NOW,
             entropy: self.request_count,
         }

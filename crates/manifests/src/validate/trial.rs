@@ -53,7 +53,7 @@ impl Sample {
         let (mut observations, mut others) = (Vec::new(), Vec::new());
         for document in objects {
             if kind(&document.object) == "Observation" {
-                let item = Item::read(document.object.to_string().into());
+                let item = Item::parse(document.object.to_string().into());
                 observations.push(item.map_err(|error| format!("{}: {error}", document.title()))?);
             } else {
                 others.push(document.object);
@@ -118,7 +118,7 @@ fn try_ingestor(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
                 Verdict::Filtered { filter } => {
                     comment(&format!("the filter {filter} drops the event"))
                 }
-                Verdict::Dead(letter) => comment(&format!("{}: {}", letter.reason, letter.message)),
+                Verdict::Dead(dead) => comment(&format!("{}: {}", dead.reason, dead.message)),
             });
         }
     }
@@ -130,7 +130,7 @@ fn observation_yaml(spec: &Value) -> String {
     let object = json!({
         "apiVersion": "zen.watcher.io/v1", "kind": "Observation", "metadata": {}, "spec": spec,
     });
-    let heading = Item::read(object.to_string().into()).map(|item| comment(&title(&item)));
+    let heading = Item::parse(object.to_string().into()).map(|item| comment(&title(&item)));
     let yaml = serde_saphyr::to_string(&object).unwrap_or_default();
     format!("---\n{}{yaml}", heading.unwrap_or_default())
 }
@@ -184,16 +184,16 @@ fn informer_events(ingestor: &Ingestor, objects: &[Value]) -> Option<Vec<Result<
         // Without API discovery, the plural of the kind has to be guessed.
         let kind = kind(object).to_lowercase();
         let stem = kind.trim_end_matches('y');
-        let ending = informer.resource.strip_prefix(&kind);
+        let suffix = informer.resource.strip_prefix(&kind);
         let is_plural =
-            matches!(ending, Some("" | "s" | "es")) || informer.resource == format!("{stem}ies");
+            matches!(suffix, Some("" | "s" | "es")) || informer.resource == format!("{stem}ies");
         group.map_or("", |(group, _)| group) == informer.group && is_plural
     };
-    let json = |object: &Value| {
+    let to_event = |object: &Value| {
         let headers = vec![("content-type".into(), "application/json".into())];
         Ok(trial_event(headers, object.to_string().into_bytes()))
     };
-    Some(objects.iter().filter(is_followed).map(json).collect())
+    Some(objects.iter().filter(is_followed).map(to_event).collect())
 }
 
 /// Makes an event of a request that no gateway has accepted. Its ids, digests and time are placeholders.
@@ -219,21 +219,27 @@ fn trial_event(headers: Headers, body: Vec<u8>) -> Event {
 fn try_destination(
     document: &Document,
     destination: &Destination,
-    items: &[Item],
+    observations: &[Item],
 ) -> Option<String> {
     let rules = Rules::new(&destination.spec).ok()?;
     let namespace = destination.metadata.namespace.as_ref();
     let namespace = namespace.filter(|_| !destination.spec.all_namespaces);
     let choose = |item: &Item| match rules.choose(item) {
         (Choice::Skip, _) => None,
-        (Choice::Send, mistake) => Some(mistake.map_or_else(String::new, |why| format!("# {why}"))),
+        (Choice::Send, error) => Some(error.map_or_else(String::new, |why| format!("# {why}"))),
         (Choice::Refuse(why), _) => Some(format!("# it can't be sent: {why}")),
     };
-    Some(list_matches(document, "sends", namespace, items, choose))
+    Some(list_matches(
+        document,
+        "sends",
+        namespace,
+        observations,
+        choose,
+    ))
 }
 
 /// Lists the Observations that a remediation rule would act on, each with its target.
-fn try_rule(document: &Document, rule: &RemediationRule, items: &[Item]) -> Option<String> {
+fn try_rule(document: &Document, rule: &RemediationRule, observations: &[Item]) -> Option<String> {
     let compiled = Rule::new(&rule.spec).ok()?;
     let ingestor = Identity {
         uid: String::new(),
@@ -242,7 +248,7 @@ fn try_rule(document: &Document, rule: &RemediationRule, items: &[Item]) -> Opti
         name: rule.spec.matches.ingestor.clone(),
     };
     // An Ingestor in a file has no UID, so its Observations are recognised by the prefix of their names.
-    let example_name = names::event(&ingestor, "", 0);
+    let sample_name = names::event(&ingestor, "", 0);
     let namespace = rule.metadata.namespace.as_ref();
     let kind = &*rule.spec.target.kind;
     // Without API discovery, cluster-scoped kinds have to be guessed.
@@ -250,7 +256,7 @@ fn try_rule(document: &Document, rule: &RemediationRule, items: &[Item]) -> Opti
         || ["Node", "Namespace", "PersistentVolume"].contains(&kind)
         || kind.starts_with("Cluster");
     let choose = |item: &Item| {
-        if names::beginning(&item.metadata.name) != names::beginning(&example_name) {
+        if names::beginning(&item.metadata.name) != names::beginning(&sample_name) {
             return None;
         }
         match compiled.target(rule, &item.observation().ok()?.spec, is_cluster_wide) {
@@ -258,7 +264,13 @@ fn try_rule(document: &Document, rule: &RemediationRule, items: &[Item]) -> Opti
             Err(error) => Some(format!("# {error}")),
         }
     };
-    Some(list_matches(document, "takes", namespace, items, choose))
+    Some(list_matches(
+        document,
+        "takes",
+        namespace,
+        observations,
+        choose,
+    ))
 }
 
 /// Lists the Observations of `namespace` (`None`: of all) for which `choose` returns a note, under a heading such as
@@ -312,7 +324,7 @@ mod tests {
                 titles += &format!("{folder}{}\n", name.trim_end_matches(".golden.yaml"));
                 for made in serde_saphyr::from_str::<Vec<Value>>(&text).unwrap() {
                     let object = json!({ "metadata": {}, "spec": made["spec"] });
-                    let item = Item::read(object.to_string().into()).unwrap();
+                    let item = Item::parse(object.to_string().into()).unwrap();
                     titles += &format!("  {}\n", title(&item));
                 }
             }

@@ -9,9 +9,9 @@ use std::fmt::Write as _;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Escapes {
     /// Escapes stay as they are in the received JSON.
-    Same,
+    Unchanged,
     /// Characters are escaped only if JSON demands it.
-    Few,
+    Minimal,
     /// Also all that isn't ASCII, as in Python: `é` becomes `\u00e9`.
     Ascii,
     /// Also `<`, `>` and `&`, as in Go and Rails: `<` becomes `\u003c`.
@@ -22,7 +22,7 @@ enum Escapes {
 
 /// White space that a program writes between the parts of a JSON document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Space {
+enum Spacing {
     None,
     /// One space behind each colon and comma, as Python writes it.
     Single,
@@ -30,16 +30,16 @@ enum Space {
     Lines(usize),
 }
 
-const STYLES: [(Space, &str); 4] = [
-    (Space::None, "without white space"),
-    (Space::Single, "with a space behind each colon and comma"),
-    (Space::Lines(2), "in lines, with 2 spaces for each level"),
-    (Space::Lines(4), "in lines, with 4 spaces for each level"),
+const STYLES: [(Spacing, &str); 4] = [
+    (Spacing::None, "without white space"),
+    (Spacing::Single, "with a space behind each colon and comma"),
+    (Spacing::Lines(2), "in lines, with 2 spaces for each level"),
+    (Spacing::Lines(4), "in lines, with 4 spaces for each level"),
 ];
 
 const ESCAPES: [(Escapes, &str); 5] = [
-    (Escapes::Same, ""),
-    (Escapes::Few, ", without needless escapes"),
+    (Escapes::Unchanged, ""),
+    (Escapes::Minimal, ", without needless escapes"),
     (Escapes::Ascii, ", with escapes for what isn't ASCII"),
     (Escapes::Html, ", with escapes for <, > and &"),
     (
@@ -64,11 +64,11 @@ pub(super) fn find_signed_body(
 /// Returns variants of a body that often arise on its way from the sender, each with a description.
 fn byte_variants(body: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
     const MARK: &[u8] = b"\xef\xbb\xbf";
-    let with_line_ends = |trimmed: &[u8]| {
+    let with_line_ends = |line_end: &[u8]| {
         let mut text: Vec<u8> = Vec::with_capacity(body.len());
         for byte in body.iter().filter(|byte| **byte != b'\r') {
             match byte {
-                b'\n' => text.extend(trimmed),
+                b'\n' => text.extend(line_end),
                 byte => text.push(*byte),
             }
         }
@@ -78,7 +78,7 @@ fn byte_variants(body: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
     let without_lf = body.strip_suffix(b"\n").unwrap_or(body);
     let without_crlf = without_lf.strip_suffix(b"\r").unwrap_or(without_lf);
     let with_crlf = [body, b"\r\n"].concat();
-    let unmarked = body.strip_prefix(MARK).unwrap_or(body);
+    let without_bom = body.strip_prefix(MARK).unwrap_or(body);
     vec![
         ("without the line end behind it", without_lf.to_vec()),
         ("without the line end behind it", without_crlf.to_vec()),
@@ -92,7 +92,10 @@ fn byte_variants(body: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
         ("without the white space behind it", trimmed.to_vec()),
         ("without white space around it", body.trim_ascii().to_vec()),
         ("with a byte order mark before it", [MARK, body].concat()),
-        ("without the byte order mark before it", unmarked.to_vec()),
+        (
+            "without the byte order mark before it",
+            without_bom.to_vec(),
+        ),
         ("empty", Vec::new()),
     ]
 }
@@ -122,11 +125,11 @@ fn find_json_variant(body: &[u8], is_signed: impl Fn(&[u8]) -> bool) -> Option<(
 }
 
 /// Writes a JSON document with other white space and escapes; the order of members and the digits of numbers stay.
-fn reformat_json(text: &str, space: Space, escapes: Escapes) -> Option<String> {
+fn reformat_json(text: &str, space: Spacing, escapes: Escapes) -> Option<String> {
     let mut out = String::with_capacity(text.len());
     let (mut rest, mut depth) = (text, 0_usize);
     let break_line = |out: &mut String, depth: usize| {
-        if let Space::Lines(width) = space {
+        if let Spacing::Lines(width) = space {
             out.push('\n');
             out.extend(std::iter::repeat_n(' ', width * depth));
         }
@@ -158,12 +161,12 @@ fn reformat_json(text: &str, space: Space, escapes: Escapes) -> Option<String> {
             }
             ',' => {
                 out.push(',');
-                if space == Space::Single {
+                if space == Spacing::Single {
                     out.push(' ');
                 }
                 break_line(&mut out, depth);
             }
-            ':' => out.push_str(if space == Space::None { ":" } else { ": " }),
+            ':' => out.push_str(if space == Spacing::None { ":" } else { ": " }),
             blank if blank.is_ascii_whitespace() => {}
             other => out.push(other),
         }
@@ -185,7 +188,7 @@ fn end_of_string(text: &str) -> Option<usize> {
 
 /// Appends the JSON string `quoted` to `out`, escaped in the style `escapes`. `None`: it isn't a valid string.
 fn reescape_string(quoted: &str, escapes: Escapes, out: &mut String) -> Option<()> {
-    if escapes == Escapes::Same {
+    if escapes == Escapes::Unchanged {
         out.push_str(quoted);
         return Some(());
     }
@@ -193,7 +196,7 @@ fn reescape_string(quoted: &str, escapes: Escapes, out: &mut String) -> Option<(
     let minimal = serde_json::to_string(&text).ok()?;
     for char in minimal.chars() {
         let needs_escape = match escapes {
-            Escapes::Same | Escapes::Few => false,
+            Escapes::Unchanged | Escapes::Minimal => false,
             Escapes::Ascii | Escapes::Slashes => !char.is_ascii(),
             Escapes::Html => matches!(char, '<' | '>' | '&' | '\u{2028}' | '\u{2029}'),
         };

@@ -38,19 +38,20 @@ impl CapturedRequest {
             return dump::read(text);
         }
         let lines: Vec<_> = text.split(|byte| *byte == b'\n').collect();
-        let sent = |line: &&[u8]| line.strip_prefix(b"> ").is_some_and(is_request_line);
+        let is_sent_request = |line: &&[u8]| line.strip_prefix(b"> ").is_some_and(is_request_line);
         // `curl -v` prefixes the lines that it sends with `>`. After redirects, the last request counts.
-        if let Some(first) = lines.iter().rposition(sent) {
-            let sent = lines.iter().skip(first);
-            let sent = sent.map_while(|line| line.strip_prefix(b">").map(<[u8]>::trim_ascii));
-            let mut captured = Self::from_head(sent.take_while(|line| !line.is_empty()))?;
+        if let Some(start) = lines.iter().rposition(is_sent_request) {
+            let from_request = lines.iter().skip(start);
+            let sent_lines =
+                from_request.map_while(|line| line.strip_prefix(b">").map(<[u8]>::trim_ascii));
+            let mut captured = Self::from_head(sent_lines.take_while(|line| !line.is_empty()))?;
             // The response's `Date` header gives the time of the request.
-            let date = |line: &&[u8]| {
+            let response_date = |line: &&[u8]| {
                 let (name, value) = line.split_at_checked(7)?;
                 name.eq_ignore_ascii_case(b"< date:")
                     .then(|| parse_date(value))?
             };
-            captured.sent_at = lines.iter().find_map(date);
+            captured.sent_at = lines.iter().find_map(response_date);
             return Ok(captured);
         }
         Self::from_message(text)
@@ -140,7 +141,9 @@ impl CapturedRequest {
         let Some((_, rest)) = url.split_once("://") else {
             return url;
         };
-        rest.find('/').and_then(|at| rest.get(at..)).unwrap_or("/")
+        rest.find('/')
+            .and_then(|slash| rest.get(slash..))
+            .unwrap_or("/")
     }
 
     /// Returns the part of the captured request's URL before the path, if the capture has that.

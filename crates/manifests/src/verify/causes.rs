@@ -82,16 +82,16 @@ impl Diagnosis<'_> {
 
     /// Returns the first usual mistake whose correction makes the signature fit.
     pub(super) fn find_cause(&self, request: &Request<'_>) -> Option<Cause> {
-        let fresh = self.at_signing_time(request);
-        let Err(refused) = verify_any_body(self.verifiers, &fresh, &[]) else {
-            return Some(Cause::Time(request.now.saturating_sub(fresh.now)));
+        let at_signing = self.at_signing_time(request);
+        let Err(refused) = verify_any_body(self.verifiers, &at_signing, &[]) else {
+            return Some(Cause::Time(request.now.saturating_sub(at_signing.now)));
         };
         if refused.why != Rejected::BadSignature {
             return None;
         }
-        self.changed_body(&fresh)
-            .or_else(|| self.mistyped_secret(&fresh))
-            .or_else(|| self.other_signed_url(&fresh))
+        self.changed_body(&at_signing)
+            .or_else(|| self.mistyped_secret(&at_signing))
+            .or_else(|| self.other_signed_url(&at_signing))
     }
 
     /// Returns how the body was changed in transit, if undoing a common change makes the signature valid.
@@ -107,7 +107,7 @@ impl Diagnosis<'_> {
 
     /// Returns the usual mistake in the Secret's value whose correction makes the signature fit.
     fn mistyped_secret(&self, request: &Request<'_>) -> Option<Cause> {
-        let explains = |(_, correct): &&Mistake| {
+        let fixes_it = |(_, correct): &&Mistake| {
             let values = |keys: &AuthKeys| -> Vec<SecretBytes> {
                 let corrected = |value: &SecretBytes| correct(value.expose_secret()).map(secret);
                 match keys {
@@ -121,7 +121,7 @@ impl Diagnosis<'_> {
                 entry_accepts(self.info, auth, &AuthKeys::Values(values(keys)), request)
             })
         };
-        let mistake = MISTAKES.iter().find(explains);
+        let mistake = MISTAKES.iter().find(fixes_it);
         mistake.map(|(description, _)| Cause::Secret(description))
     }
 
@@ -133,7 +133,7 @@ impl Diagnosis<'_> {
         let hosts = host
             .into_iter()
             .flat_map(|host| ["https", "http"].map(|scheme| format!("{scheme}://{host}")));
-        let mut bases = self.base_url.clone().into_iter().chain(hosts);
+        let mut base_urls = self.base_url.clone().into_iter().chain(hosts);
         let is_signed = |base: &String| {
             let info = EndpointInfo {
                 public_url: base,
@@ -142,7 +142,7 @@ impl Diagnosis<'_> {
             let mut entries = self.entries.iter();
             entries.any(|(auth, keys)| entry_accepts(info, auth, keys, request))
         };
-        bases.find(is_signed).map(Cause::Url)
+        base_urls.find(is_signed).map(Cause::Url)
     }
 }
 

@@ -78,7 +78,7 @@ impl ObjectSource {
     ) -> Result<Option<Ingestor>, Failure> {
         if let Some(reference) = reference {
             let (namespace, name) = reference.split_once('/').unwrap_or(("default", reference));
-            if ![namespace, name].into_iter().all(is_name) {
+            if ![namespace, name].into_iter().all(is_object_name) {
                 return Err(Failure::usage(Error::Name(reference.to_owned())));
             }
             let object = self.get_object("ingestor", namespace, name).await?;
@@ -182,7 +182,7 @@ async fn fetch_keys(url: &str) -> Result<Vec<u8>, Failure> {
 }
 
 /// Gives the verifiers the public keys that they lack for this request: the `given` ones, or else downloaded ones.
-pub(super) async fn learn_public_keys(
+pub(super) async fn load_missing_keys(
     verifiers: &[Verifier],
     request: &Request<'_>,
     given: &[SecretBytes],
@@ -240,7 +240,7 @@ pub(crate) fn secret_data(object: &Value) -> BTreeMap<String, SecretBytes> {
 }
 
 /// Returns whether `text` can be the name of a Kubernetes object, and so a part of a URL.
-fn is_name(text: &str) -> bool {
+fn is_object_name(text: &str) -> bool {
     let is_allowed =
         |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte);
     !text.is_empty() && text.bytes().all(is_allowed) && !text.starts_with('.')

@@ -42,8 +42,9 @@ pub(super) struct Check {
 }
 
 impl Report {
-    pub(super) fn new(ingestor: &str, at: i64) -> Self {
-        let at = Timestamp::from_second(at).map_or_else(|_| at.to_string(), |at| at.to_string());
+    pub(super) fn new(ingestor: &str, unix_seconds: i64) -> Self {
+        let at = Timestamp::from_second(unix_seconds)
+            .map_or_else(|_| unix_seconds.to_string(), |at| at.to_string());
         Self {
             accepted: true,
             ingestor: ingestor.to_owned(),
@@ -101,10 +102,10 @@ impl Check {
     }
 
     /// Adds advice on what would make the signature fit. `has_time`: the time of the request is known.
-    pub(super) fn add_advice(&mut self, cause: Option<Cause>, is_dated: bool) {
+    pub(super) fn add_advice(&mut self, cause: Option<Cause>, has_time: bool) {
         let advice = match cause {
             None => return,
-            Some(Cause::Time(_)) if !is_dated => {
+            Some(Cause::Time(_)) if !has_time => {
                 "nothing but the time is wrong, and that may be the capture's age: say with --at when the request came".to_owned()
             }
             Some(Cause::Time(age)) if age < 0 => {

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{Finding, finding, release::list_chart_objects};
 use crate::fleet::{FleetClient, list_ingestors};
-use api::ingestor::{Endpoint, State, shut_out};
+use api::ingestor::{Endpoint, State, refusing_endpoints};
 use command::cluster::text_at;
 use ops::kube::failure::Failure;
 
@@ -82,13 +82,14 @@ fn judge_endpoints(endpoints: Vec<Endpoint>) -> Vec<Finding> {
         0 => "there is no endpoint for senders yet".to_owned(),
         count => format!("{open} of {count} endpoints are open"),
     };
-    let closed = shut_out(endpoints);
-    let more = closed.len().saturating_sub(MAX_LISTED);
+    let closed = refusing_endpoints(endpoints);
+    let unlisted = closed.len().saturating_sub(MAX_LISTED);
     let listed = closed.into_iter().take(MAX_LISTED);
     let mut findings: Vec<_> = listed.map(closed_endpoint_finding).collect();
-    if more > 0 {
-        let more = format!("{more} more endpoints are closed: kubectl get ingestors -A lists them");
-        findings.push(Finding::failed(more));
+    if unlisted > 0 {
+        let text =
+            format!("{unlisted} more endpoints are closed: kubectl get ingestors -A lists them");
+        findings.push(Finding::failed(text));
     }
     if findings.is_empty() {
         findings.push(Finding::passed(summary));

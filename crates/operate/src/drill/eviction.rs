@@ -109,7 +109,7 @@ impl Eviction<'_> {
     async fn measure(&self, streams: &mut Streams<'_>) -> Result<Report, Failure> {
         let (drill, args, pod) = (self.drill, self.drill.args, &self.target.name);
         let fixtures = slice::from_ref(&self.fixture);
-        let endpoint = self.fixture.await_endpoint().await?;
+        let endpoint = self.fixture.open_endpoint().await?;
         let traffic = drill.start_traffic(&endpoint, fixtures, streams).await?;
         let warmed_up_at = traffic.now();
         tokio::time::sleep(args.calm).await;
@@ -139,9 +139,9 @@ impl Eviction<'_> {
             recovered_at: recovery.ok(),
             ended_at: traffic.now(),
         };
-        let what = format!("The {} {pod} was evicted.", args.kind.as_str());
+        let summary = format!("The {} {pod} was evicted.", args.kind.as_str());
         drill
-            .conclude(&traffic, fixtures, &timeline, vec![finding], what)
+            .conclude(&traffic, fixtures, &timeline, vec![finding], summary)
             .await
     }
 

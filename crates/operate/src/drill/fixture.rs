@@ -115,7 +115,7 @@ impl Fixture {
     }
 
     /// Creates the drill's Secret, and waits until its Ingestor's endpoint accepts events. Returns the URL.
-    pub(super) async fn await_endpoint(&self) -> Result<String, Error> {
+    pub(super) async fn open_endpoint(&self) -> Result<String, Error> {
         let secret = json!({
             "apiVersion": "v1", "kind": "Secret",
             "metadata": { "name": NAME, "labels": { "app.kubernetes.io/managed-by": NAME } },
@@ -168,7 +168,7 @@ impl Fixture {
     }
 
     /// Removes all objects with the drill's name, if this drill has created them.
-    pub(super) async fn remove(&self) -> Result<(), Failure> {
+    pub(super) async fn remove_if_ours(&self) -> Result<(), Failure> {
         match self.stored_ingestor().await? {
             Some(stored) if run_id(&stored) == self.run_id => self.remove_all().await,
             Some(_) | None => Ok(()),
@@ -220,13 +220,13 @@ impl Fixture {
 }
 
 /// Returns the manifest of a drill's Ingestor. It has no namespace: the path of the request decides on that.
-fn ingestor_manifest(run: &str, regions: &[String]) -> Value {
+fn ingestor_manifest(drill_id: &str, regions: &[String]) -> Value {
     let mut ingestor = json!({
         "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor",
         "metadata": {
             "name": NAME,
             "labels": { "app.kubernetes.io/managed-by": NAME },
-            "annotations": { RUN_ANNOTATION: run, BEAT_ANNOTATION: "0" },
+            "annotations": { RUN_ANNOTATION: drill_id, BEAT_ANNOTATION: "0" },
         },
         "spec": {
             "source": { "webhook": { "auth": [{ "github": { "secretRef": { "name": NAME } } }] } },

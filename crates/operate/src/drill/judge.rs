@@ -80,7 +80,7 @@ impl Verdict {
 
 /// Judges how the fleet did in a drill, by the events that were recorded.
 pub(super) fn judge(ledger: &Ledger, timeline: &Timeline, limits: &Limits) -> Verdict {
-    let phase = |from, to| figures(ledger.events(), from, to);
+    let phase = |from, to| measure_phase(ledger.events(), from, to);
     let (recovered_at, ended_at) = (timeline.recovered_at, timeline.ended_at);
     let mut verdict = Verdict {
         before: phase(timeline.warmed_up_at, timeline.disturbed_at),
@@ -99,7 +99,7 @@ pub(super) fn judge(ledger: &Ledger, timeline: &Timeline, limits: &Limits) -> Ve
 }
 
 /// Computes the counts and latencies of the events that were sent in `from..to`, measured from the drill's start.
-fn figures(events: &[Event], from: Duration, to: Duration) -> Figures {
+fn measure_phase(events: &[Event], from: Duration, to: Duration) -> Figures {
     let mut figures = Figures::default();
     let (mut answer_times, mut observation_times) = (Samples::default(), Samples::default());
     for event in events {
@@ -131,12 +131,12 @@ fn longest_gap(events: &[Event], from: Duration, to: Duration) -> Option<Duratio
     accept_times.sort_unstable();
     let mut longest = None;
     let mut previous = None;
-    let ends = accept_times.into_iter().filter(|at| *at < to).chain([to]);
-    for at in ends {
-        if let Some(previous) = previous.filter(|_| at >= from) {
-            longest = longest.max(Some(at.saturating_sub(previous)));
+    let gap_ends = accept_times.into_iter().filter(|at| *at < to).chain([to]);
+    for gap_end in gap_ends {
+        if let Some(previous) = previous.filter(|_| gap_end >= from) {
+            longest = longest.max(Some(gap_end.saturating_sub(previous)));
         }
-        previous = Some(at);
+        previous = Some(gap_end);
     }
     longest
 }
@@ -144,16 +144,16 @@ fn longest_gap(events: &[Event], from: Duration, to: Duration) -> Option<Duratio
 /// Checks that every accepted event has an Observation, also those of the warm-up, which no other figure counts.
 fn check_none_lost(events: &[Event], warmed_up_at: Duration) -> Finding {
     let accepted = events.iter().filter(|event| event.accepted_at().is_some());
-    let count = accepted.clone().count();
-    if count == 0 {
+    let accepted_count = accepted.clone().count();
+    if accepted_count == 0 {
         return Finding::failed("no event was accepted, so it isn't known whether any is lost");
     }
     let warm_up_events = accepted.filter(|event| event.sent_at < warmed_up_at);
     let warm_up_count = warm_up_events.count();
     let total = if warm_up_count == 0 {
-        format!("{count} accepted events")
+        format!("{accepted_count} accepted events")
     } else {
-        format!("{count} accepted events ({warm_up_count} from the warm-up)")
+        format!("{accepted_count} accepted events ({warm_up_count} from the warm-up)")
     };
     let (lost, list) = count_and_list(events, Event::lacks_observation);
     finding(
@@ -188,8 +188,8 @@ fn check_refusals(verdict: &Verdict, limit: Option<u64>) -> Finding {
 
 fn check_longest_gap(verdict: &Verdict, limit: Option<Duration>) -> Finding {
     let longest = verdict.phases().filter_map(|phase| phase.longest_gap);
-    let what = "the longest gap between two accepted events was";
-    check_limit(what, longest.reduce(f64::max), limit)
+    let subject = "the longest gap between two accepted events was";
+    check_limit(subject, longest.reduce(f64::max), limit)
 }
 
 fn check_longest_wait(verdict: &Verdict, limit: Option<Duration>) -> Finding {
@@ -199,11 +199,11 @@ fn check_longest_wait(verdict: &Verdict, limit: Option<Duration>) -> Finding {
 }
 
 /// Compares a time in milliseconds with its limit. `subject` begins the sentence about it.
-fn check_limit(what: &str, measured: Option<f64>, limit: Option<Duration>) -> Finding {
+fn check_limit(subject: &str, measured: Option<f64>, limit: Option<Duration>) -> Finding {
     let Some(measured) = measured else {
-        return Finding::failed(format!("{what} nothing that could be measured"));
+        return Finding::failed(format!("{subject} nothing that could be measured"));
     };
-    let text = format!("{what} {}", format_millis(measured));
+    let text = format!("{subject} {}", format_millis(measured));
     match limit {
         Some(max) if measured > millis(max) => Finding::failed(format!(
             "{text}; at most {} is allowed",

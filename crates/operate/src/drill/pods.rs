@@ -208,7 +208,7 @@ impl Pods<'_> {
         if pod.is_some_and(|pod| uid(&pod) == target.uid) {
             return Ok(vec![format!("{} is still ending", target.name)]);
         }
-        let (what, ready) = match target.kind {
+        let (state, ready) = match target.kind {
             Kind::Gateway => ("gateways are Ready", self.ready_gateways().await?.len()),
             Kind::Leader | Kind::Core => {
                 let fleet = self.fleet.read(streams).await?;
@@ -217,7 +217,7 @@ impl Pods<'_> {
         };
         let expected = target.peer_count + 1;
         if ready < expected {
-            return Ok(vec![format!("{ready} of {expected} {what}")]);
+            return Ok(vec![format!("{ready} of {expected} {state}")]);
         }
         self.health_problems(streams).await
     }

@@ -57,7 +57,7 @@ impl FromStr for RegionNames {
 }
 
 /// A drill that drains one region, so that another takes over its events.
-struct Region<'a> {
+struct RegionDrill<'a> {
     drill: &'a Drill<'a>,
     names: &'a RegionNames,
     fixtures: [Fixture; 2],
@@ -97,7 +97,7 @@ pub(super) async fn run(
     }
     writeln!(streams.err, "{summary}")?;
     let regions = [names.home.as_str(), names.other.as_str()];
-    let region = Region {
+    let region = RegionDrill {
         drill,
         names,
         fixtures: [&fleet.client, &other].map(|client| drill.fixture(client, &regions)),
@@ -141,7 +141,7 @@ impl Drain<'_> {
     }
 }
 
-impl Region<'_> {
+impl RegionDrill<'_> {
     /// Creates the drill's Ingestor in both regions and measures the drain. Heartbeats on both keep other drills out.
     async fn run(&self, streams: &mut Streams<'_>) -> Result<Report, Failure> {
         let [home, other] = &self.fixtures;
@@ -156,17 +156,17 @@ impl Region<'_> {
 
     /// Drains the region and ends the drain while events are sent, and reports what senders saw.
     async fn measure(&self, streams: &mut Streams<'_>) -> Result<Report, Failure> {
-        let (drill, calm, fixtures) = (self.drill, self.drill.args.calm, &self.fixtures);
+        let (drill, calm_time, fixtures) = (self.drill, self.drill.args.calm, &self.fixtures);
         let RegionNames { home, other } = self.names.clone();
         // The other region must serve the endpoint first, or nobody could take over.
-        fixtures[OTHER].await_endpoint().await?;
-        let endpoint = fixtures[HOME].await_endpoint().await?;
+        fixtures[OTHER].open_endpoint().await?;
+        let endpoint = fixtures[HOME].open_endpoint().await?;
         let traffic = &drill.start_traffic(&endpoint, fixtures, streams).await?;
         if !traffic.has_arrived(HOME, Duration::ZERO) {
             return Err(Error::Elsewhere { home, other }.into());
         }
         let warmed_up_at = traffic.now();
-        tokio::time::sleep(calm).await;
+        tokio::time::sleep(calm_time).await;
 
         let drained_at = traffic.now();
         if !self.drain.begin().await? {
@@ -175,7 +175,7 @@ impl Region<'_> {
         writeln!(streams.err, "{home} is drained")?;
         let failover = self.await_events(traffic, OTHER, drained_at, streams);
         let failover = failover.await?;
-        tokio::time::sleep(calm).await;
+        tokio::time::sleep(calm_time).await;
 
         let undrained_at = traffic.now();
         self.drain.end().await?;
@@ -184,7 +184,7 @@ impl Region<'_> {
         let failback = failback.await?;
         let recovered_at = failover.and(failback).map(|took| undrained_at + took);
         if recovered_at.is_some() {
-            tokio::time::sleep(calm).await;
+            tokio::time::sleep(calm_time).await;
         }
 
         let timeline = Timeline {
@@ -197,11 +197,11 @@ impl Region<'_> {
             self.arrival_finding(&other, "the drain", failover),
             self.arrival_finding(&home, "its end", failback),
         ];
-        let what = format!(
+        let summary = format!(
             "The region {home} was drained, so that its events went to {other}, and took events again."
         );
         drill
-            .conclude(traffic, fixtures, &timeline, findings, what)
+            .conclude(traffic, fixtures, &timeline, findings, summary)
             .await
     }
 

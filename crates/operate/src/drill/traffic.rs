@@ -33,7 +33,7 @@ use base::{
     time::{Clock as _, SystemClock},
 };
 use command::{Failure, output::printable};
-use ops::kube::{client, waits::Waits};
+use ops::kube::{client, waits::WatchBackoff};
 
 /// How long the drill waits for the answer to an event, as GitHub does.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -161,8 +161,8 @@ impl Shared {
     /// Watches the drill's Observations in the cluster with the index `cluster`, and records when each is first seen.
     async fn watch(self: Arc<Self>, cluster: usize, client: Client, namespace: String) {
         let api: Api<PartialObjectMeta<Observation>> = Api::namespaced(client, &namespace);
-        let config = client::watching().labels(&fixture::selector());
-        let mut stream = std::pin::pin!(watcher(api, config).backoff(Waits::default()));
+        let config = client::watch_config().labels(&fixture::selector());
+        let mut stream = std::pin::pin!(watcher(api, config).backoff(WatchBackoff::default()));
         while let Some(event) = stream.next().await {
             match event {
                 Ok(Event::Apply(object) | Event::InitApply(object)) => {
@@ -260,9 +260,9 @@ impl Traffic {
         }
         self.send_until_accepted().await?;
         let (shared, stop) = (Arc::clone(&self.shared), self.stop_sending.clone());
-        let pacing = shared.send_at_rate(per_second, self.tasks.clone());
+        let sending = shared.send_at_rate(per_second, self.tasks.clone());
         self.tasks.spawn("senders", async move {
-            stop.run_until_cancelled(pacing).await;
+            stop.run_until_cancelled(sending).await;
         });
         let deadline = self.now() + WARM_UP_TIMEOUT;
         while self.now() < deadline {

@@ -197,22 +197,22 @@ impl Region {
             writeln!(streams.err, "note: couldn't check whether cores run: {why}")?;
         }
         let can_check_cores = read_failure.is_none();
-        let known = gateways::known_regions(&fleet_client).await?;
-        if known.is_none() {
+        let regions = gateways::known_regions(&fleet_client).await?;
+        if regions.is_none() {
             writeln!(
                 streams.err,
                 "note: no gateway can be asked through the API server whether other regions accept events: `zen-fabric region status` says why"
             )?;
         }
-        let count = known.as_ref().map(gateways::region_count);
+        let count = regions.as_ref().map(gateways::region_count);
         // The gateways' name for the region is preferred, because the cores' Leases may only have the default name.
-        let name = known.as_ref().and_then(gateways::own_region);
+        let name = regions.as_ref().and_then(gateways::own_region);
         let leases = fleet.ok().map(|fleet| fleet.leases).unwrap_or_default();
         let name = name.or_else(|| leases.into_iter().next().map(|lease| lease.region));
         Ok(Self {
             name,
             region_count: count.unwrap_or(usize::MAX),
-            is_alone: known.is_some_and(|known| !gateways::other_region_accepts(&known)),
+            is_alone: regions.is_some_and(|regions| !gateways::other_region_accepts(&regions)),
             can_check_cores,
             fleet_client,
         })
@@ -280,7 +280,7 @@ fn ingestor_events(
 ) -> Option<IngestorEvents> {
     let text = |path: &str| object.pointer(path).and_then(Value::as_str);
     let number = |path: &str| object.pointer(path).and_then(Value::as_i64);
-    let other_regions = object.pointer("/spec/placement").map(|placement| {
+    let others = object.pointer("/spec/placement").map(|placement| {
         let listed = placement.get("regions").and_then(Value::as_array);
         let Some(listed) = listed.filter(|listed| !listed.is_empty()) else {
             // A placement without a list allows all regions.
@@ -298,7 +298,7 @@ fn ingestor_events(
     let (namespace, name) = (text("/metadata/namespace")?, text("/metadata/name")?);
     Some(IngestorEvents {
         name: format!("{namespace}/{name}"),
-        can_move: other_regions.is_some_and(|other_regions| other_regions >= copies),
+        can_move: others.is_some_and(|others| others >= copies),
         accepted: number("/status/counters/accepted").unwrap_or(0),
         backlog: number("/status/backlog").unwrap_or(0),
     })

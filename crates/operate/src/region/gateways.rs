@@ -84,7 +84,7 @@ pub(super) async fn status(
         writeln!(streams.err, "a gateway doesn't answer: {failure}")?;
     }
     let all_accept = known.values().flatten().all(|region| region.takes);
-    Ok(Exit::of(all_accept && failures.is_empty()))
+    Ok(Exit::from_success(all_accept && failures.is_empty()))
 }
 
 /// Returns the regions that the fleet's gateways know; `None`: no gateway could be asked. Fails if they know no
@@ -128,7 +128,7 @@ pub(super) async fn reasons_to_doubt(
         let status = gateway.get_via_proxy(&fleet.client, "/gateway").await.ok();
         (gateway, regions, status)
     });
-    let (mut doubts, mut waiting) = (Vec::new(), 0);
+    let (mut doubts, mut backlog) = (Vec::new(), 0);
     for (gateway, regions, status) in join_all(requests).await {
         if regions.iter().any(|region| region.own && region.takes) {
             doubts.push(format!(
@@ -138,10 +138,10 @@ pub(super) async fn reasons_to_doubt(
             ));
         }
         let status = status.and_then(|text| serde_json::from_slice::<Status>(&text).ok());
-        waiting += status.map_or(0, |status| status.waiting);
+        backlog += status.map_or(0, |status| status.waiting);
     }
     if let Some(unreported) =
-        pinned_backlog.and_then(|pinned_backlog| waiting.checked_sub(pinned_backlog))
+        pinned_backlog.and_then(|pinned_backlog| backlog.checked_sub(pinned_backlog))
         && unreported > 0
     {
         doubts.push(format!(
@@ -231,12 +231,12 @@ fn table(known: &KnownRegions) -> String {
     for (gateway, regions) in known {
         rows.extend(regions.iter().map(|region| {
             let suffix = if region.own { " (its own)" } else { "" };
-            let takes = match &region.why {
+            let accepts = match &region.why {
                 None if region.takes => "yes".to_owned(),
                 None => "not yet: it has only just come back".to_owned(),
                 Some(why) => format!("no: {why}"),
             };
-            [gateway.clone(), format!("{}{suffix}", region.name), takes]
+            [gateway.clone(), format!("{}{suffix}", region.name), accepts]
         }));
     }
     terminal::table(["GATEWAY", "REGION", "TAKES EVENTS"], rows)

@@ -25,7 +25,7 @@ use coordination::{
 struct Row<'a> {
     holder: Holder,
     member: Option<&'a Member>,
-    account: Account,
+    assigned: Account,
     standby_for: usize,
     epoch_count: usize,
     build: Option<&'a str>,
@@ -38,8 +38,8 @@ pub(super) fn show(
     output: Format,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let outlook = fleet.outlook();
-    let rows = rows(fleet, &outlook);
+    let projected = fleet.projected_map();
+    let rows = rows(fleet, &projected);
     match output {
         Format::Json => streams.print_json(&show_json(fleet, &rows)),
         Format::Text => show_text(fleet, &rows, streams),
@@ -48,15 +48,15 @@ pub(super) fn show(
 
 /// Returns a row of `ring show` for each core that owns buckets or is in `projected`, the `ShardMap` as the leader will
 /// soon write it. `assigned` has a core's buckets, their load, and the most load that it may get.
-fn rows<'a>(fleet: &'a Fleet, outlook: &'a ShardMapSpec) -> Vec<Row<'a>> {
-    let mut wanted = fleet.wanted();
-    let layout = assign(&wanted);
+fn rows<'a>(fleet: &'a Fleet, projected: &'a ShardMapSpec) -> Vec<Row<'a>> {
+    let mut input = fleet.assignment_input();
+    let layout = assign(&input);
     // Each replica is shown with what it owns today: a bucket that moves is still its old owner's.
-    wanted.current = fleet.current_owners();
-    let mut accounts = accounts(&wanted);
+    input.current = fleet.current_owners();
+    let mut accounts = accounts(&input);
     let holders = accounts.keys().map(|holder| (holder.clone(), None));
     let mut members: BTreeMap<Holder, Option<&Member>> = holders.collect();
-    for (holder, member) in outlook.holders() {
+    for (holder, member) in projected.holders() {
         members.insert(holder, Some(member));
     }
     let row = |(holder, member): (Holder, Option<&'a Member>)| {
@@ -67,7 +67,7 @@ fn rows<'a>(fleet: &'a Fleet, outlook: &'a ShardMapSpec) -> Vec<Row<'a>> {
         let lease = fleet.leases.iter().find(|lease| lease.holder == holder);
         Row {
             member,
-            account: accounts.remove(&holder).unwrap_or_default(),
+            assigned: accounts.remove(&holder).unwrap_or_default(),
             standby_for: layout.values().filter(is_standby).count(),
             epoch_count: epochs.len(),
             build: lease.map(|lease| &*lease.build),
@@ -113,23 +113,23 @@ fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Resu
             or_dash(row.member.map(|member| member.weight)),
             row.state.as_deref().unwrap_or("gone").to_owned(),
             or_dash(row.build.filter(non_empty)),
-            row.account.buckets.len().to_string(),
-            or_dash(fleet.known_load(row.account.load)),
-            or_dash(row.account.bound.and_then(|bound| fleet.known_load(bound))),
+            row.assigned.buckets.len().to_string(),
+            or_dash(fleet.known_load(row.assigned.load)),
+            or_dash(row.assigned.bound.and_then(|bound| fleet.known_load(bound))),
             row.standby_for.to_string(),
             row.epoch_count.to_string(),
         ]
     };
     write!(streams.out, "{}", table(head, rows.iter().map(cells)))?;
-    for listed in text::encode(map).moves {
+    for transfer in text::encode(map).moves {
         writeln!(
             streams.out,
             "\n{} from {} to {} since version {}: {}",
-            listed.buckets,
-            listed.from,
-            listed.to,
-            listed.since,
-            stage_text(listed.stage.into())
+            transfer.buckets,
+            transfer.from,
+            transfer.to,
+            transfer.since,
+            stage_text(transfer.stage.into())
         )?;
     }
     Ok(())
@@ -144,9 +144,9 @@ fn show_json(fleet: &Fleet, rows: &[Row<'_>]) -> Value {
             "weight": row.member.map(|member| member.weight),
             "state": row.state,
             "build": row.build,
-            "buckets": row.account.buckets.to_string(),
-            "ingestors": fleet.known_load(row.account.load),
-            "bound": row.account.bound.and_then(|bound| fleet.known_load(bound)),
+            "buckets": row.assigned.buckets.to_string(),
+            "ingestors": fleet.known_load(row.assigned.load),
+            "bound": row.assigned.bound.and_then(|bound| fleet.known_load(bound)),
             "standbyFor": row.standby_for,
             "epochs": row.epoch_count,
         })
@@ -272,8 +272,8 @@ fn diff_json(fleet: &Fleet, diff: &Diff) -> Value {
     };
     let mut shares = serde_json::Map::new();
     for (holder, (before, after)) in &diff.shares {
-        let sides = json!({ "before": share(before), "after": share(after) });
-        shares.insert(holder.to_string(), sides);
+        let change = json!({ "before": share(before), "after": share(after) });
+        shares.insert(holder.to_string(), change);
     }
     json!({
         "moved": share(&diff.moved()),

@@ -15,7 +15,7 @@ use command::{Exit, Failure, Streams, output::printable};
 use verify::Outgoing;
 
 /// Maximum number of unanswered events: enough to hold a rate against a distant endpoint, few enough to be polite.
-const IN_FLIGHT: usize = 32;
+const MAX_IN_FLIGHT: usize = 32;
 
 /// Parts that all events which a command sends have in common.
 #[derive(Debug)]
@@ -93,7 +93,11 @@ pub(super) async fn send_all(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let start = SystemClock.instant();
-    let in_flight = if args.rate.is_some() { IN_FLIGHT } else { 1 };
+    let in_flight = if args.rate.is_some() {
+        MAX_IN_FLIGHT
+    } else {
+        1
+    };
     let deliveries = futures::stream::iter(1..=args.repeat).map(|number| async move {
         let offset = send_offset(number, args.rate);
         let elapsed = SystemClock.instant().saturating_duration_since(start);

@@ -32,7 +32,7 @@ impl Connections {
     }
 
     /// Adds a connection. At the limit, it evicts the oldest idle one, or the oldest of all if none is idle.
-    pub(super) fn open(&mut self) -> Arc<Connection> {
+    pub(super) fn register(&mut self) -> Arc<Connection> {
         self.tracked.retain(|weak| weak.strong_count() > 0);
         if self.tracked.len() >= self.limit {
             let is_idle = |weak: &Weak<Connection>| {
@@ -52,13 +52,13 @@ impl Connections {
 
 impl Connection {
     /// Marks the connection as busy until the returned value is dropped, which is when the request is answered.
-    pub(super) fn is_busy(self: &Arc<Self>) -> BusyGuard {
+    pub(super) fn mark_busy(self: &Arc<Self>) -> BusyGuard {
         self.is_busy.store(true, Ordering::Relaxed);
         BusyGuard(Arc::clone(self))
     }
 
     /// Waits until the connection must be closed to make room for a newer one.
-    pub(super) async fn eviction(&self) {
+    pub(super) async fn evicted(&self) {
         self.eviction.cancelled().await;
     }
 }
@@ -76,15 +76,15 @@ mod tests {
     #[test]
     fn oldest_idle_connection_is_evicted() {
         let mut connections = Connections::new(3);
-        let [busy, idle, newer] = [(); 3].map(|()| connections.open());
-        let answering = busy.is_busy();
-        let probe = connections.open();
+        let [busy, idle, newer] = [(); 3].map(|()| connections.register());
+        let answering = busy.mark_busy();
+        let probe = connections.register();
         let evicted = |of: [&Connection; 4]| of.map(|open| open.eviction.is_cancelled());
         let all = || evicted([&busy, &idle, &newer, &probe]);
         assert_eq!(all(), [false, true, false, false]);
         drop(answering);
         drop(newer);
-        let _next = connections.open();
+        let _next = connections.register();
         let left = [&busy, &idle, &probe].map(|open| open.eviction.is_cancelled());
         assert_eq!(left, [false, true, false], "one has ended by itself");
     }

@@ -45,8 +45,8 @@ pub struct Events {
 pub fn routes(events: Events, token: Token) -> Router {
     Router::new()
         .route("/tallies", get(tallies))
-        .route("/events", get(list))
-        .route("/events/{log}/{position}/{index}", get(show))
+        .route("/events", get(list_dead_letters))
+        .route("/events/{log}/{position}/{index}", get(show_dead_letter))
         .route("/events/{log}/{position}/{index}/replay", post(replay))
         .layer(middleware::from_fn_with_state(token, token::guard))
         .with_state(events)
@@ -58,20 +58,22 @@ pub fn routes(events: Events, token: Token) -> Router {
 /// If the event failed because its sender reused an event id for another payload, it gets a new id. Otherwise its
 /// Observation would have the same name as that of the first payload.
 #[must_use]
-pub fn replay_event(letter: &DeadLetter, spec: SpecDigest) -> Event {
-    let event = &letter.event;
-    let failure = &letter.letter;
+pub fn replay_event(dead_letter: &DeadLetter, spec_digest: SpecDigest) -> Event {
+    let event = &dead_letter.event;
+    let failure = &dead_letter.letter;
     let event_id = if &*failure.reason == KEY_REUSED {
-        names::apart(&event.event_id, &event.payload.0).into()
+        names::with_payload_suffix(&event.event_id, &event.payload.0).into()
     } else {
         Arc::clone(&event.event_id)
     };
     Event {
-        spec,
+        spec: spec_digest,
         event_id,
         // A replay is deliberate. Without an idempotency key, the journal can't refuse it as a repeated delivery.
         key: None,
-        origin: Origin::Replay { letter: letter.id },
+        origin: Origin::Replay {
+            letter: dead_letter.id,
+        },
         ..event.clone()
     }
 }
@@ -114,7 +116,7 @@ impl Events {
     }
 
     /// Reads the dead letter with the name `log/position/index` from the journal. Fails with 400 or 404.
-    async fn find_letter(&self, name: &str) -> Result<DeadLetter, ErrorResponse> {
+    async fn find_dead_letter(&self, name: &str) -> Result<DeadLetter, ErrorResponse> {
         let wire::LetterName(id) = name.parse::<wire::LetterName>()?;
         self.journal.letter(id).await.ok_or_else(|| {
             let hint = "its time may be over; `zen-fabric events list` shows all";
@@ -154,7 +156,7 @@ struct ListQuery {
 }
 
 /// Answers `GET /events` with one page of dead letters, which begins after the one that `after` names.
-async fn list(
+async fn list_dead_letters(
     State(events): State<Events>,
     Query(query): Query<ListQuery>,
 ) -> Result<Json<wire::Page>, ErrorResponse> {
@@ -164,13 +166,13 @@ async fn list(
         .clamp(1, MAX_PAGE_SIZE);
     let after = query.after.as_deref().map(wire::LetterName::from_str);
     let after = after.transpose()?.map(|name| name.0);
-    let letters = events.journal.letters(after, limit).await;
+    let dead_letters = events.journal.letters(after, limit).await;
     // Each Ingestor is looked up once for a page.
-    let mut names = BTreeMap::new();
-    let items: Vec<wire::Summary> = letters
+    let mut ingestors = BTreeMap::new();
+    let items: Vec<wire::Summary> = dead_letters
         .into_iter()
         .map(|letter| {
-            let ingestor = names
+            let ingestor = ingestors
                 .entry(letter.ingestor.clone())
                 .or_insert_with_key(|uid| events.identify_ingestor(uid));
             wire::Summary::new(letter, ingestor.clone())
@@ -181,22 +183,25 @@ async fn list(
     Ok(Json(wire::Page { items, next }))
 }
 
-type LetterPath = Path<(String, String, String)>;
+type DeadLetterPath = Path<(String, String, String)>;
 
 /// Answers with one dead letter and its request. A body that isn't UTF-8 is sent as base64.
-async fn show(
+async fn show_dead_letter(
     State(events): State<Events>,
-    Path((log, position, index)): LetterPath,
+    Path((log, position, index)): DeadLetterPath,
 ) -> Result<Json<wire::Detail>, ErrorResponse> {
-    let letter = events
-        .find_letter(&format!("{log}/{position}/{index}"))
+    let dead_letter = events
+        .find_dead_letter(&format!("{log}/{position}/{index}"))
         .await?;
-    let event = &letter.event;
+    let event = &dead_letter.event;
     let text = std::str::from_utf8(&event.body).ok().map(str::to_owned);
     let body_base64 = text.is_none().then(|| BASE64_STANDARD.encode(&event.body));
     let headers = event.headers.iter();
     Ok(Json(wire::Detail {
-        summary: wire::Summary::new(letter.summary(), events.identify_ingestor(&event.ingestor)),
+        summary: wire::Summary::new(
+            dead_letter.summary(),
+            events.identify_ingestor(&event.ingestor),
+        ),
         headers: headers
             .map(|(name, value)| (name.to_string(), value.to_string()))
             .collect(),
@@ -209,7 +214,7 @@ async fn show(
 /// Appends a dead letter's event to the journal again, to be processed by its Ingestor's current spec.
 async fn replay(
     State(events): State<Events>,
-    Path((log, position, index)): LetterPath,
+    Path((log, position, index)): DeadLetterPath,
     body: Bytes,
 ) -> Result<(StatusCode, Json<wire::Replayed>), ErrorResponse> {
     let request: wire::Replay = if body.is_empty() {
@@ -221,19 +226,19 @@ async fn replay(
         })?
     };
     let name = format!("{log}/{position}/{index}");
-    let letter = events.find_letter(&name).await?;
-    let uid = &letter.event.ingestor;
+    let dead_letter = events.find_dead_letter(&name).await?;
+    let uid = &dead_letter.event.ingestor;
     let facts = events.facts.facts(uid);
     // The gateway reports a generation only for Ingestors whose endpoint it serves.
-    let is_routed = facts.is_some_and(|facts| facts.generation.is_some());
-    let spec = events.journal.spec_in_force(uid).filter(|_| is_routed);
+    let has_endpoint = facts.is_some_and(|facts| facts.generation.is_some());
+    let spec = events.journal.spec_in_force(uid).filter(|_| has_endpoint);
     let Some(spec) = spec else {
         let detail = format!(
             "the Ingestor of {name} is disabled, deleted or has no decision spec in force: enable it, or let the letter age"
         );
         return Err(ErrorResponse(StatusCode::NOT_FOUND, detail));
     };
-    let event = replay_event(&letter, spec.digest);
+    let event = replay_event(&dead_letter, spec.digest);
     let event_id = event.event_id.to_string();
     let appended = events.journal.replay(event, request.force).await;
     let record = appended.map_err(|error| replay_error(&name, &error))?;

@@ -104,7 +104,7 @@ pub trait Fleet: Send + Sync + fmt::Debug + 'static {
 pub fn open(fleet: Arc<dyn Fleet>, token: Token) -> Router {
     Router::new()
         .route("/fleet", get(status))
-        .layer(middleware::from_fn(token::to_known_host))
+        .layer(middleware::from_fn(token::refuse_dns_rebinding))
         .with_state((fleet, token))
 }
 
@@ -124,7 +124,7 @@ async fn status(
     request: Request,
 ) -> Json<Status> {
     let mut status = fleet.status();
-    if !token.is_shown(&request) {
+    if !token.authorizes(&request) {
         status.sources.first.clear();
     }
     Json(status)
@@ -151,16 +151,16 @@ impl Status {
         let self_reports: BTreeMap<String, Member> = answers
             .iter()
             .filter_map(|answer| {
-                let holder = answer.answered_by.as_ref()?;
+                let core_id = answer.answered_by.as_ref()?;
                 let member = answer
                     .members
                     .iter()
-                    .find(|member| member.holder == *holder)?;
-                Some((holder.clone(), member.clone()))
+                    .find(|member| member.holder == *core_id)?;
+                Some((core_id.clone(), member.clone()))
             })
             .collect();
-        let waits = answers.iter().flat_map(|answer| answer.waits.clone());
-        let waits = waits.collect();
+        let unready_reasons = answers.iter().flat_map(|answer| answer.waits.clone());
+        let unready_reasons = unready_reasons.collect();
         let mut newest = answers
             .into_iter()
             .max_by_key(|answer| (answer.version, answer.term))?;
@@ -170,7 +170,7 @@ impl Status {
                 member.backlog = self_report.backlog;
             }
         }
-        newest.waits = waits;
+        newest.waits = unready_reasons;
         Some(newest)
     }
 }

@@ -36,7 +36,7 @@ pub trait Gateway: Send + Sync + fmt::Debug + 'static {
 pub fn open(gateway: Arc<dyn Gateway>) -> Router {
     Router::new()
         .route("/gateway", get(status))
-        .layer(middleware::from_fn(token::to_known_host))
+        .layer(middleware::from_fn(token::refuse_dns_rebinding))
         .with_state(gateway)
 }
 

@@ -65,13 +65,13 @@ struct RetireQuery {
 /// Returns the routes of `/retire`, which need `token`.
 pub fn routes(gateway: Arc<dyn Retiring>, token: Token) -> Router {
     Router::new()
-        .route("/retire", get(standing).post(retire))
+        .route("/retire", get(get_retirement).post(retire))
         .layer(middleware::from_fn_with_state(token, token::guard))
         .with_state(gateway)
 }
 
 /// Answers `GET /retire` with the progress of the gateway's retirement.
-async fn standing(State(gateway): State<Arc<dyn Retiring>>) -> Json<Retirement> {
+async fn get_retirement(State(gateway): State<Arc<dyn Retiring>>) -> Json<Retirement> {
     Json(gateway.standing())
 }
 

@@ -148,7 +148,7 @@ impl Token {
 
     /// Returns whether a request has this token in its `Authorization` header.
     #[must_use]
-    pub fn is_shown(&self, request: &Request) -> bool {
+    pub fn authorizes(&self, request: &Request) -> bool {
         let authorization = request.headers().get(header::AUTHORIZATION);
         authorization.is_some_and(|value| self.accepts(value.as_bytes()))
     }
@@ -201,7 +201,7 @@ pub async fn from_here(request: Request, next: Next) -> Response {
 
 /// Guards against DNS rebinding: refuses a request from a loopback address whose `Host` is a public DNS name. A
 /// website could otherwise point its name at 127.0.0.1 and read a forwarded admin port through the user's browser.
-pub async fn to_known_host(request: Request, next: Next) -> Response {
+pub async fn refuse_dns_rebinding(request: Request, next: Next) -> Response {
     let host = request.headers().get(header::HOST);
     let is_remote = refuse_unless_loopback(&request).is_some();
     if is_remote || host.is_none_or(|host| host.to_str().is_ok_and(is_private_host)) {
@@ -230,7 +230,7 @@ pub async fn guard(State(token): State<Token>, request: Request, next: Next) -> 
     if let Some(refusal) = refuse_unless_loopback(&request) {
         return refusal;
     }
-    if !token.is_shown(&request) {
+    if !token.authorizes(&request) {
         let challenge = [(header::WWW_AUTHENTICATE, "Bearer")];
         let message = format!(
             "show the token in `{TOKEN_FILE}` of the data directory; `zen-fabric page` prints the page's link\n"
@@ -238,6 +238,18 @@ pub async fn guard(State(token): State<Token>, request: Request, next: Next) -> 
         return (StatusCode::UNAUTHORIZED, challenge, message).into_response();
     }
     next.run(request).await
+}
+
+/// Name of [`refuse_dns_rebinding`] in earlier releases.
+#[doc(hidden)]
+pub use refuse_dns_rebinding as to_known_host;
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Token {
+    pub fn is_shown(&self, request: &Request) -> bool {
+        self.authorizes(request)
+    }
 }
 
 #[cfg(test)]

@@ -153,18 +153,18 @@ pub struct Problem {
 
 impl Summary {
     /// Converts the journal's summary of a dead letter into the admin port's JSON form.
-    pub(super) fn new(letter: LetterSummary, ingestor: Whose) -> Self {
-        let failure = letter.letter;
+    pub(super) fn new(dead_letter: LetterSummary, ingestor: Whose) -> Self {
+        let failure = dead_letter.letter;
         Self {
-            id: LetterName(letter.id).to_string(),
+            id: LetterName(dead_letter.id).to_string(),
             ingestor,
             reason: failure.reason.as_ref().to_owned(),
             message: failure.message,
-            at: rfc3339(letter.at),
-            accepted_at: rfc3339(letter.accepted_at),
-            event_id: letter.event_id.as_ref().to_owned(),
-            replayed: letter.replayed,
-            body_bytes: letter.body_bytes,
+            at: rfc3339(dead_letter.at),
+            accepted_at: rfc3339(dead_letter.accepted_at),
+            event_id: dead_letter.event_id.as_ref().to_owned(),
+            replayed: dead_letter.replayed,
+            body_bytes: dead_letter.body_bytes,
         }
     }
 }

@@ -90,13 +90,13 @@ pub async fn send(client: &Client, call: Call) -> Result<Bytes, Failure> {
 /// Sends a request and returns the body of a 2xx answer. Impersonates each of `users` in turn until RBAC allows the
 /// request; with no users, it impersonates nobody.
 pub async fn send_as(client: &Client, call: Call, users: &[String]) -> Result<Bytes, Failure> {
-    let response = exchange_in_time(client, &call, users).await?;
+    let response = send_with_timeout(client, &call, users).await?;
     Ok(response.into_body())
 }
 
 /// Sends a request and reads the whole answer within [`TIME_LIMIT`]. Any status but 2xx is a failure. `users` are
 /// impersonated in turn until RBAC allows the request.
-async fn exchange_in_time(
+async fn send_with_timeout(
     client: &Client,
     call: &Call,
     users: &[String],
@@ -163,7 +163,7 @@ pub async fn send_for_dated<T: DeserializeOwned>(
     client: &Client,
     call: Call,
 ) -> Result<(T, Option<Millis>), Failure> {
-    let response = exchange_in_time(client, &call, &[]).await?;
+    let response = send_with_timeout(client, &call, &[]).await?;
     let object = serde_json::from_slice(response.body())
         .map_err(|error| call.failure(Cause::Garbled(error.to_string())))?;
     Ok((object, date::of(response.headers())))
@@ -177,10 +177,10 @@ pub async fn begin(
     users: &[String],
 ) -> Result<Response<Body>, Cause> {
     let Some((last_user, first_users)) = users.split_last() else {
-        return begin_as(client, call, None).await;
+        return send_once(client, call, None).await;
     };
     for user in first_users {
-        let response = begin_as(client, call, Some(user)).await?;
+        let response = send_once(client, call, Some(user)).await?;
         if response.status() != StatusCode::FORBIDDEN {
             return Ok(response);
         }
@@ -192,11 +192,11 @@ pub async fn begin(
             return Ok(Response::from_parts(head, Body::from(body)));
         }
     }
-    begin_as(client, call, Some(last_user)).await
+    send_once(client, call, Some(last_user)).await
 }
 
 /// Sends one request, impersonating `user` if given, and returns the answer with its body unread.
-async fn begin_as(
+async fn send_once(
     client: &Client,
     call: &Call,
     user: Option<&str>,
@@ -252,12 +252,12 @@ fn cause_of(error: kube::Error) -> Cause {
             let body = serde_json::to_vec(&status).unwrap_or_default();
             Cause::from_answer(status.code, None, &body)
         }
-        other => Cause::Unreachable(with_sources(&other)),
+        other => Cause::Unreachable(error_chain_text(&other)),
     }
 }
 
 /// Returns the text of an error and of its sources. With hyper, only a source says "connection refused".
-fn with_sources(error: &dyn std::error::Error) -> String {
+fn error_chain_text(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     for source in std::iter::successors(error.source(), |error| error.source()) {
         let message = source.to_string();

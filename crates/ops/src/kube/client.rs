@@ -65,7 +65,7 @@ pub async fn from_kubeconfig(path: &Path) -> Result<(Client, String), Error> {
 
 /// Returns a client for the cluster that `kubeconfig` names, or else for the one in which this process runs. Also
 /// returns that cluster's address.
-pub async fn of(kubeconfig: Option<&Path>) -> Result<(Client, String), Error> {
+pub async fn for_cluster(kubeconfig: Option<&Path>) -> Result<(Client, String), Error> {
     match kubeconfig {
         Some(path) => from_kubeconfig(path).await,
         None => in_cluster(),
@@ -104,9 +104,13 @@ pub fn from_config(mut config: Config) -> Result<Client, Error> {
 /// opened anew so often. If the new connection is dead as well, that is noticed within 20 s, because an answer must
 /// begin in this time.
 #[must_use]
-pub fn watching() -> watcher::Config {
+pub fn watch_config() -> watcher::Config {
     watcher::Config::default().timeout(WATCH_SECONDS)
 }
+
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{for_cluster as of, watch_config as watching};
 
 #[cfg(test)]
 mod tests {

@@ -31,14 +31,14 @@ pub async fn ask(client: &Client, clock: &dyn Clock) -> Option<Reading> {
         .header(header::CACHE_CONTROL, "no-cache")
         .body(Body::empty())
         .ok()?;
-    let asked = clock.own();
+    let asked_at = clock.own();
     let answer = tokio::time::timeout(TIME_LIMIT, client.send(request)).await;
-    let answered = clock.own();
-    let server = of(answer.ok()?.ok()?.headers())?;
+    let answered_at = clock.own();
+    let server_time = of(answer.ok()?.ok()?.headers())?;
     Some(Reading {
-        asked,
-        answered,
-        server,
+        asked: asked_at,
+        answered: answered_at,
+        server: server_time,
     })
 }
 

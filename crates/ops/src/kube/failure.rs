@@ -87,7 +87,7 @@ impl Cause {
             code,
             reason: truncate_message(&status.reason),
             resource: truncate_message(details.map_or("", |details| &details.kind)),
-            message: truncate_message(&without_values(&status.message)),
+            message: truncate_message(&redact_values(&status.message)),
             retry_after: (seconds > 0).then(|| Duration::from_secs(seconds)),
         }
     }
@@ -124,7 +124,7 @@ const MAX_HARMLESS_BRACES: usize = 200;
 
 /// Redacts the strings and objects that an API server's error quotes, as in `Invalid value: "…"`. They may contain
 /// passwords, and the message goes into statuses, logs and chats. Field paths, numbers and reasons stay.
-fn without_values(message: &str) -> String {
+fn redact_values(message: &str) -> String {
     let mut redacted = String::with_capacity(message.len());
     let mut rest = message;
     while let Some((before, after)) = rest.split_once(VALUE_MARKER) {
@@ -224,13 +224,13 @@ mod tests {
                 "spec.token: Duplicate value: …",
             ),
         ] {
-            assert_eq!(without_values(message), expected);
+            assert_eq!(redact_values(message), expected);
         }
         for harmless in [
             "metadata.name: Required value: name or generateName is required",
             "such as `spec: { replicas: 5 }`",
         ] {
-            assert_eq!(without_values(harmless), harmless);
+            assert_eq!(redact_values(harmless), harmless);
         }
     }
 
@@ -238,7 +238,7 @@ mod tests {
     fn arbitrary_bytes_never_panic() {
         proptest::proptest!(|(code in 0_u16..1_000, body: Vec<u8>)| {
             drop(Cause::from_answer(code, None, &body));
-            drop(without_values(&format!("a value: {}", String::from_utf8_lossy(&body))));
+            drop(redact_values(&format!("a value: {}", String::from_utf8_lossy(&body))));
         });
     }
 }

@@ -62,10 +62,11 @@ pub enum Approvals {
 /// An API server without support for admission policies counts as one that has always checked. Only `zen-fabric dev`
 /// has such a server, and its one user may approve everything.
 pub async fn approvals(client: &Client) -> Result<Approvals, Failure> {
-    let mut since = Millis(i64::MIN);
-    let mut policy = String::new();
+    let mut active_since = Millis(i64::MIN);
+    let mut policy_uid = String::new();
     for kind in KINDS {
-        let object: Option<PartialObjectMeta> = get(client, &collection(kind), APPROVAL).await?;
+        let object: Option<PartialObjectMeta> =
+            get_optional(client, &collection(kind), APPROVAL).await?;
         let Some(object) = object else {
             if supports_policies(client).await? {
                 return Ok(Approvals::Unchecked);
@@ -73,24 +74,28 @@ pub async fn approvals(client: &Client) -> Result<Approvals, Failure> {
             break;
         };
         // The UID is that of the policy, which comes before its binding in `KINDS`.
-        if policy.is_empty() {
-            policy = object.metadata.uid.unwrap_or_default();
+        if policy_uid.is_empty() {
+            policy_uid = object.metadata.uid.unwrap_or_default();
         }
         let created_at = object.metadata.creation_timestamp;
         let created_at = created_at.map_or(i64::MAX, |at| at.0.as_millisecond());
-        since = since.max(Millis(created_at).plus(ACTIVATION_DELAY));
+        active_since = active_since.max(Millis(created_at).plus(ACTIVATION_DELAY));
     }
-    Ok(Approvals::CheckedSince { since, policy })
+    Ok(Approvals::CheckedSince {
+        since: active_since,
+        policy: policy_uid,
+    })
 }
 
 /// Returns whether the API server serves the API group of admission policies.
 async fn supports_policies(client: &Client) -> Result<bool, Failure> {
-    let group: Option<IgnoredAny> = get(client, "/apis/admissionregistration.k8s.io", "v1").await?;
+    let group: Option<IgnoredAny> =
+        get_optional(client, "/apis/admissionregistration.k8s.io", "v1").await?;
     Ok(group.is_some())
 }
 
 /// Reads `path/name` from the API of admission policies. Returns `None` for a 404.
-async fn get<T: DeserializeOwned>(
+async fn get_optional<T: DeserializeOwned>(
     client: &Client,
     path: &str,
     name: &str,
@@ -105,7 +110,7 @@ async fn get<T: DeserializeOwned>(
 
 /// Returns whether the API server has both the admission policy [`POLICY`], which refuses status writes of replaced
 /// cores, and its binding.
-pub async fn is_there(client: &Client) -> Result<bool, Failure> {
+pub async fn is_installed(client: &Client) -> Result<bool, Failure> {
     for kind in KINDS {
         let uri = format!("{}/{POLICY}", collection(kind));
         let call = Call::new(Verb::Get, format!("{kind} {POLICY}"), uri);
@@ -117,6 +122,10 @@ pub async fn is_there(client: &Client) -> Result<bool, Failure> {
     }
     Ok(true)
 }
+
+/// Name of [`is_installed`] in earlier releases.
+#[doc(hidden)]
+pub use is_installed as is_there;
 
 #[cfg(test)]
 mod tests {
@@ -139,9 +148,9 @@ mod tests {
 
     #[tokio::test]
     async fn policy_needs_its_binding() {
-        assert!(is_there(&server(POLICY, 404)).await.unwrap());
-        assert!(!is_there(&server("policies/", 404)).await.unwrap());
-        let unknown = is_there(&server("nothing", 403)).await.unwrap_err();
+        assert!(is_installed(&server(POLICY, 404)).await.unwrap());
+        assert!(!is_installed(&server("policies/", 404)).await.unwrap());
+        let unknown = is_installed(&server("nothing", 403)).await.unwrap_err();
         assert_eq!(unknown.cause.code(), Some(403));
     }
 }

@@ -18,7 +18,7 @@ pub const INSTALL: &str = "zen-fabric crd | kubectl apply --server-side -f -";
 const LOG_AGAIN_AFTER: Duration = Duration::from_mins(1);
 
 /// The longest time after which the same failure is logged again.
-const LONGEST_LOG_PAUSE: Duration = Duration::from_mins(15);
+const MAX_LOG_INTERVAL: Duration = Duration::from_mins(15);
 
 /// Time without a failure after which a watch counts as recovered. The pauses between two attempts are shorter, so
 /// that a watch doesn't count as recovered only because it waits for its next attempt.
@@ -34,32 +34,32 @@ struct LoggedFailure<K> {
     kind: K,
     logged_at: Instant,
     failed_at: Instant,
-    log_pause: Duration,
+    log_interval: Duration,
 }
 
 /// Decides whether to log a failure of something that is tried again and again, so that the same failure isn't
 /// logged each time. `K` is what distinguishes failures. For a watch, it is the HTTP status of the API server's
 /// answer, or `None` if there was no answer.
 #[derive(Clone, Debug)]
-pub struct Trouble<K = Option<u16>>(Option<LoggedFailure<K>>);
+pub struct LogThrottle<K = Option<u16>>(Option<LoggedFailure<K>>);
 
-impl<K> Default for Trouble<K> {
+impl<K> Default for LogThrottle<K> {
     fn default() -> Self {
         Self(None)
     }
 }
 
-impl Trouble {
+impl LogThrottle {
     /// Logs why the watch of `resource` is interrupted, unless that was logged a short while ago. Returns an extra
     /// delay on top of the usual backoff, which is zero unless the CRD is missing (404).
-    pub fn interrupted(
+    pub fn log_interruption(
         &mut self,
         resource: &str,
         error: &watcher::Error,
         now: Instant,
     ) -> Duration {
         let code = code(error);
-        if self.is_news(code, now) && !tell(resource, code, now) {
+        if self.should_log(code, now) && !log_if_actionable(resource, code, now) {
             warn!(
                 error = error as &dyn std::error::Error,
                 "watch of {resource} interrupted; it is tried again"
@@ -73,19 +73,19 @@ impl Trouble {
     }
 }
 
-impl<K: PartialEq> Trouble<K> {
+impl<K: PartialEq> LogThrottle<K> {
     /// Records a failure, and returns whether to log it. A failure is logged if its kind is new, or if there was none
     /// for `RECOVERED_AFTER`. A failure that keeps repeating is logged at doubling intervals.
-    pub fn is_news(&mut self, kind: K, now: Instant) -> bool {
+    pub fn should_log(&mut self, kind: K, now: Instant) -> bool {
         let elapsed = |then| now.saturating_duration_since(then);
         if let Some(last) = &mut self.0
             && last.kind == kind
             && elapsed(std::mem::replace(&mut last.failed_at, now)) < RECOVERED_AFTER
         {
-            let is_due = elapsed(last.logged_at) >= last.log_pause;
+            let is_due = elapsed(last.logged_at) >= last.log_interval;
             if is_due {
                 last.logged_at = now;
-                last.log_pause = (last.log_pause * 2).min(LONGEST_LOG_PAUSE);
+                last.log_interval = (last.log_interval * 2).min(MAX_LOG_INTERVAL);
             }
             return is_due;
         }
@@ -93,7 +93,7 @@ impl<K: PartialEq> Trouble<K> {
             kind,
             logged_at: now,
             failed_at: now,
-            log_pause: LOG_AGAIN_AFTER,
+            log_interval: LOG_AGAIN_AFTER,
         });
         true
     }
@@ -101,13 +101,13 @@ impl<K: PartialEq> Trouble<K> {
 
 /// Logs advice for a watch that failed with a status that an operator must fix (401, 403 or 404), and returns whether
 /// it was such a status. A 401 is throttled across all watches of the process, because they share their credentials.
-pub fn tell(resource: &str, code: Option<u16>, now: Instant) -> bool {
-    static CREDENTIALS: Mutex<Trouble<()>> = Mutex::new(Trouble(None));
+pub fn log_if_actionable(resource: &str, code: Option<u16>, now: Instant) -> bool {
+    static CREDENTIALS: Mutex<LogThrottle<()>> = Mutex::new(LogThrottle(None));
     let Some(explanation) = explained(resource, code) else {
         return false;
     };
-    let mut credentials = CREDENTIALS.lock();
-    if code != Some(401) || credentials.is_news((), now) {
+    let mut throttle = CREDENTIALS.lock();
+    if code != Some(401) || throttle.should_log((), now) {
         warn!("{explanation}");
     }
     true
@@ -130,19 +130,44 @@ pub fn code(error: &watcher::Error) -> Option<u16> {
 
 /// Returns advice for a watch that failed with the HTTP status `code`, if an operator must fix the cause.
 #[must_use]
-pub fn explained(what: &str, code: Option<u16>) -> Option<String> {
+pub fn explained(resource: &str, code: Option<u16>) -> Option<String> {
     match code? {
         401 => Some(
             "the API server doesn't accept this process's credentials (401). A Pod's token ends with its Pod and with its service account: if one of them was deleted, restart the Pod"
                 .to_owned(),
         ),
         403 => Some(format!(
-            "this process may not watch {what} (403): its service account lacks the rights of deploy/rbac/, which the Helm chart grants, too"
+            "this process may not watch {resource} (403): its service account lacks the rights of deploy/rbac/, which the Helm chart grants, too"
         )),
         404 => Some(format!(
-            "the definition of {what} is not installed in this cluster (404). Install it, and this process continues: {INSTALL}"
+            "the definition of {resource} is not installed in this cluster (404). Install it, and this process continues: {INSTALL}"
         )),
         _ => None,
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{LogThrottle as Trouble, log_if_actionable as tell};
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl<K: PartialEq> LogThrottle<K> {
+    pub fn is_news(&mut self, kind: K, now: Instant) -> bool {
+        self.should_log(kind, now)
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl LogThrottle {
+    pub fn interrupted(
+        &mut self,
+        resource: &str,
+        error: &watcher::Error,
+        now: Instant,
+    ) -> Duration {
+        self.log_interruption(resource, error, now)
     }
 }
 
@@ -154,16 +179,19 @@ mod tests {
     #[test]
     fn repeated_failure_is_logged_with_backoff() {
         let begun = SystemClock.instant();
-        let mut trouble = Trouble::<Option<u16>>::default();
+        let mut trouble = LogThrottle::<Option<u16>>::default();
         let is_logged =
-            |second: &u64| trouble.is_news(Some(404), begun + Duration::from_secs(*second));
+            |second: &u64| trouble.should_log(Some(404), begun + Duration::from_secs(*second));
         let logged: Vec<_> = (0..3_600).filter(is_logged).collect();
         assert_eq!(logged, [0, 60, 180, 420, 900, 1_800, 2_700]);
         let later = begun + Duration::from_secs(3_600);
-        assert!(trouble.is_news(None, later), "it is another trouble");
-        assert!(!trouble.is_news(None, later + Duration::from_secs(1)));
+        assert!(trouble.should_log(None, later), "it is another trouble");
+        assert!(!trouble.should_log(None, later + Duration::from_secs(1)));
         let recovered = later + Duration::from_secs(1) + RECOVERED_AFTER;
-        assert!(trouble.is_news(None, recovered), "it has worked meanwhile");
+        assert!(
+            trouble.should_log(None, recovered),
+            "it has worked meanwhile"
+        );
     }
 
     #[test]

@@ -13,43 +13,47 @@ const MAX_WAIT: Duration = Duration::from_millis(750);
 /// Backoff of failed watches: the waits double, with jitter. The `kube` crate's own backoff goes up to a minute:
 /// for so long after an outage a replica would not know what has changed.
 #[derive(Clone, Debug)]
-pub struct Waits {
-    next: Duration,
+pub struct WatchBackoff {
+    next_delay: Duration,
     events_since_error: u32,
 }
 
-impl Default for Waits {
+impl Default for WatchBackoff {
     fn default() -> Self {
         Self {
-            next: MIN_WAIT,
+            next_delay: MIN_WAIT,
             events_since_error: 0,
         }
     }
 }
 
-impl Iterator for Waits {
+impl Iterator for WatchBackoff {
     type Item = Duration;
 
     /// Returns the delay before a failed watch is retried, and doubles the following one up to `MAX_WAIT`.
     fn next(&mut self) -> Option<Duration> {
-        let wait = self.next;
-        self.next = (wait * 2).min(MAX_WAIT);
+        let wait = self.next_delay;
+        self.next_delay = (wait * 2).min(MAX_WAIT);
         self.events_since_error = 0;
         // Jitter takes off up to 25%, so that many processes don't reconnect at the same moment.
         Some(wait.mul_f64(0.75 + 0.25 * rand::random::<f64>()))
     }
 }
 
-impl Backoff for Waits {
+impl Backoff for WatchBackoff {
     /// Resets the backoff, but only from the second watch event after an error; `kube` calls this for every event.
     /// The first event doesn't prove a recovery, because a watcher emits `Init` before it has sent any request.
     fn reset(&mut self) {
         self.events_since_error = self.events_since_error.saturating_add(1);
         if self.events_since_error > 1 {
-            self.next = MIN_WAIT;
+            self.next_delay = MIN_WAIT;
         }
     }
 }
+
+/// Name of [`WatchBackoff`] in earlier releases.
+#[doc(hidden)]
+pub use WatchBackoff as Waits;
 
 #[cfg(test)]
 mod tests {
@@ -57,7 +61,7 @@ mod tests {
 
     #[test]
     fn waits_double_up_to_their_most_and_begin_anew() {
-        let mut waits = Waits::default();
+        let mut waits = WatchBackoff::default();
         let first = waits.next().unwrap();
         assert!(first <= MIN_WAIT && first >= MIN_WAIT.mul_f64(0.75));
         let later: Vec<_> = waits.by_ref().take(10).collect();

@@ -18,12 +18,12 @@ pub struct JournalMetrics {
     journal: Arc<dyn Journal>,
     accepted: GaugeVec,
     ended: GaugeVec,
-    sizes: Vec<Gauge>,
+    plain_gauges: Vec<Gauge>,
     available: Gauge,
 }
 
 /// Names and descriptions of gauges without labels, in the order in which they are set.
-const SIZES: [(&str, &str); 17] = [
+const PLAIN_GAUGES: [(&str, &str); 17] = [
     ("journal_backlog_records", "Accepted events without an end"),
     (
         "journal_backlog_bytes",
@@ -79,7 +79,7 @@ impl JournalMetrics {
             journal,
             accepted: GaugeVec::new(accepted, &["origin"])?,
             ended: GaugeVec::new(ended, &["end"])?,
-            sizes: SIZES
+            plain_gauges: PLAIN_GAUGES
                 .iter()
                 .map(|(name, help)| Gauge::new(*name, *help))
                 .collect::<Result<_, _>>()?,
@@ -88,9 +88,12 @@ impl JournalMetrics {
     }
 
     fn collectors(&self) -> impl Iterator<Item = &dyn Collector> {
-        let vecs: [&dyn Collector; 3] = [&self.accepted, &self.ended, &self.available];
-        vecs.into_iter()
-            .chain(self.sizes.iter().map(|gauge| gauge as &dyn Collector))
+        let others: [&dyn Collector; 3] = [&self.accepted, &self.ended, &self.available];
+        others.into_iter().chain(
+            self.plain_gauges
+                .iter()
+                .map(|gauge| gauge as &dyn Collector),
+        )
     }
 }
 
@@ -103,40 +106,42 @@ impl Collector for JournalMetrics {
     fn collect(&self) -> Vec<MetricFamily> {
         let sum = total(self.journal.tallies().into_iter().map(|(_, tally)| tally));
         for (origin, count) in [("request", sum.requests), ("replay", sum.replays)] {
-            self.accepted.with_label_values(&[origin]).set(float(count));
+            self.accepted
+                .with_label_values(&[origin])
+                .set(to_f64(count));
         }
-        let ends = [
+        let outcomes = [
             ("observed", sum.observed),
             ("filtered", sum.filtered),
             ("deduplicated", sum.deduplicated),
             ("dead_lettered", sum.dead_lettered),
             ("damaged", sum.damaged),
         ];
-        for (end, count) in ends {
-            self.ended.with_label_values(&[end]).set(float(count));
+        for (outcome, count) in outcomes {
+            self.ended.with_label_values(&[outcome]).set(to_f64(count));
         }
         let stats = self.journal.stats();
         // The order is that of the names in `PLAIN_GAUGES`.
-        let sizes = [
-            float(sum.backlog),
-            float(sum.backlog_bytes),
-            float(stats.disk_bytes),
-            float(stats.limit_bytes),
-            float(stats.live_bytes),
-            float(stats.segments),
-            float(stats.keys),
-            float(stats.keys_evicted),
+        let values = [
+            to_f64(sum.backlog),
+            to_f64(sum.backlog_bytes),
+            to_f64(stats.disk_bytes),
+            to_f64(stats.limit_bytes),
+            to_f64(stats.live_bytes),
+            to_f64(stats.segments),
+            to_f64(stats.keys),
+            to_f64(stats.keys_evicted),
             stats.key_window.map_or(0.0, |window| window.as_secs_f64()),
-            float(stats.letters),
-            float(stats.letters_evicted),
-            float(stats.syncs),
-            float(stats.appended),
-            float(stats.claims),
-            float(stats.claims_refused),
-            float(stats.commits_refused),
-            float(self.journal.highest_epoch().0),
+            to_f64(stats.letters),
+            to_f64(stats.letters_evicted),
+            to_f64(stats.syncs),
+            to_f64(stats.appended),
+            to_f64(stats.claims),
+            to_f64(stats.claims_refused),
+            to_f64(stats.commits_refused),
+            to_f64(self.journal.highest_epoch().0),
         ];
-        for (gauge, value) in self.sizes.iter().zip(sizes) {
+        for (gauge, value) in self.plain_gauges.iter().zip(values) {
             gauge.set(value);
         }
         self.available.set(f64::from(stats.unavailable.is_none()));
@@ -158,6 +163,6 @@ pub fn total(tallies: impl IntoIterator<Item = Tally>) -> Tally {
     clippy::cast_precision_loss,
     reason = "Prometheus' numbers are floats; exact up to 2^53, which no counter here reaches"
 )]
-fn float(count: u64) -> f64 {
+fn to_f64(count: u64) -> f64 {
     count as f64
 }

@@ -43,8 +43,9 @@ impl Collector for Process {
         let memory = read("/proc/self/statm");
         let resident_pages = memory.split(' ').nth(1).map(str::parse::<u32>);
         if let Some(Ok(pages)) = resident_pages {
-            let page = u32::try_from(rustix::param::page_size()).unwrap_or(4096);
-            self.resident_bytes.set(f64::from(pages) * f64::from(page));
+            let page_size = u32::try_from(rustix::param::page_size()).unwrap_or(4096);
+            self.resident_bytes
+                .set(f64::from(pages) * f64::from(page_size));
         }
         if let Ok(entries) = fs::read_dir("/proc/self/fd") {
             let count = u32::try_from(entries.count()).unwrap_or(u32::MAX);

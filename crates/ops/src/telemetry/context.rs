@@ -39,7 +39,7 @@ pub fn request_span(head: &Parts) -> Span {
 }
 
 /// Records the outcome of a request on its tracing span: the status and, if the request was refused, why.
-pub fn answered(span: &Span, status: StatusCode, refusal: Option<&'static str>) {
+pub fn record_response(span: &Span, status: StatusCode, refusal: Option<&'static str>) {
     if span.is_disabled() {
         return;
     }
@@ -54,7 +54,7 @@ pub fn answered(span: &Span, status: StatusCode, refusal: Option<&'static str>) 
 }
 
 /// Records the Ingestor's UID and the event's id on the tracing span of a request.
-pub fn brought(span: &Span, ingestor: &str, event_id: &str) {
+pub fn record_event(span: &Span, ingestor: &str, event_id: &str) {
     if !span.is_disabled() {
         span.set_attribute("zen.ingestor.uid", ingestor.to_owned());
         span.set_attribute("zen.event.id", event_id.to_owned());
@@ -96,7 +96,7 @@ pub fn write_span<'a>(name: &str, mut traceparents: impl Iterator<Item = Option<
 }
 
 /// Records on the tracing span of an Observation's write why the write failed.
-pub fn failed(span: &Span, reason: &'static str, message: &str) {
+pub fn record_failure(span: &Span, reason: &'static str, message: &str) {
     if !span.is_disabled() {
         span.set_attribute("error.type", reason);
         span.set_status(Status::error(message.to_owned()));
@@ -105,7 +105,7 @@ pub fn failed(span: &Span, reason: &'static str, message: &str) {
 
 /// Returns the `traceparent` to store with an event: that of `span` if it has one, else the sender's.
 #[must_use]
-pub fn carry_on(span: &Span, traceparent: Option<&str>) -> Option<String> {
+pub fn traceparent_to_store(span: &Span, traceparent: Option<&str>) -> Option<String> {
     if !span.is_disabled() {
         let context = span.context();
         let span_context = context.span().span_context().clone();
@@ -158,3 +158,10 @@ fn format_traceparent(context: &SpanContext) -> String {
     let (trace, span) = (context.trace_id(), context.span_id());
     format!("00-{trace}-{span}-{:02x}", context.trace_flags().to_u8())
 }
+
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{
+    record_event as brought, record_failure as failed, record_response as answered,
+    traceparent_to_store as carry_on,
+};

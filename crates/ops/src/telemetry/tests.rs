@@ -85,9 +85,12 @@ fn context_propagates_without_a_collector() {
     logged(LogFormat::Human, "trace", || {
         let span = context::request_span(&head());
         assert!(span.is_disabled());
-        assert_eq!(context::carry_on(&span, Some(PARENT)).unwrap(), PARENT);
-        assert_eq!(context::carry_on(&span, Some("nonsense")), None);
-        assert_eq!(context::carry_on(&span, None), None);
+        assert_eq!(
+            context::traceparent_to_store(&span, Some(PARENT)).unwrap(),
+            PARENT
+        );
+        assert_eq!(context::traceparent_to_store(&span, Some("nonsense")), None);
+        assert_eq!(context::traceparent_to_store(&span, None), None);
     });
 }
 
@@ -103,7 +106,7 @@ fn a_request_span_continues_the_senders_trace() {
     let carried = tracing::subscriber::with_default(Registry::default().with(layer), || {
         let span = context::request_span(&head());
         let _entered = span.enter();
-        context::carry_on(&span, Some(PARENT)).unwrap()
+        context::traceparent_to_store(&span, Some(PARENT)).unwrap()
     });
     let spans = spans.0.lock();
     assert_eq!(spans.len(), 1);

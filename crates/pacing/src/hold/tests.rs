@@ -21,8 +21,8 @@ fn one_poisoned_name_waits_alone() {
         assert_eq!(began, None, "attempt {attempt}");
         holds.succeeded("good");
     }
-    assert!(holds.wait(now, "poison").is_some());
-    assert_eq!(holds.wait(now, "good"), None);
+    assert!(holds.held_until(now, "poison").is_some());
+    assert_eq!(holds.held_until(now, "good"), None);
     assert_eq!(holds.width(32), 32);
     assert_eq!(holds.worst().unwrap().attempts, 20);
 }
@@ -35,17 +35,17 @@ fn several_failed_names_hold_the_ingestor_until_a_success() {
     assert_eq!(holds.name_failed(now, "b", failed(reason), 1.0), None);
     let began = holds.name_failed(now, "c", failed(reason), 1.0);
     assert_eq!(began.map(|hold| hold.reason), Some(reason));
-    assert!(holds.wait(now, "never tried").is_some());
+    assert!(holds.held_until(now, "never tried").is_some());
     assert_eq!(holds.width(32), 1);
-    assert!(holds.attempts("a") > holds.attempts("healthy"));
+    assert!(holds.failure_count("a") > holds.failure_count("healthy"));
     assert!(holds.succeeded("healthy"));
-    assert_eq!(holds.wait(now, "healthy"), None);
-    assert!(holds.wait(now, "a").is_some());
+    assert_eq!(holds.held_until(now, "healthy"), None);
+    assert!(holds.held_until(now, "a").is_some());
     assert_eq!(
         ["a", "b", "c"].map(|name| holds.succeeded(name)),
         [false; 3]
     );
-    assert!(holds.is_free());
+    assert!(holds.is_empty());
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn writes_that_fail_together_count_as_one_attempt() {
     }
     assert_eq!(holds.worst().unwrap().attempts, 1);
     let later = now + FIRST_WAIT;
-    assert_eq!(holds.wait(later, "x"), None);
+    assert_eq!(holds.held_until(later, "x"), None);
     holds.ingestor_failed(later, failed(HoldReason::Forbidden), 1.0);
     assert_eq!(holds.worst().unwrap().attempts, 2);
 }
@@ -80,10 +80,10 @@ fn backoff_restarts_after_an_outage() {
         now += Duration::from_secs(1);
     }
     holds.ingestor_failed(now, failed(HoldReason::Forbidden), 1.0);
-    assert_eq!(holds.wait(now, "x"), Some(now + FIRST_WAIT));
+    assert_eq!(holds.held_until(now, "x"), Some(now + FIRST_WAIT));
     now += FIRST_WAIT;
     holds.ingestor_failed(now, failed(HoldReason::Forbidden), 1.0);
-    assert_eq!(holds.wait(now, "x"), Some(now + 2 * FIRST_WAIT));
+    assert_eq!(holds.held_until(now, "x"), Some(now + 2 * FIRST_WAIT));
 }
 
 #[test]
@@ -92,11 +92,14 @@ fn the_server_may_ask_for_longer_but_not_for_a_day() {
     let mut asked = failed(HoldReason::Throttled);
     asked.retry_after = Some(Duration::from_secs(9));
     holds.ingestor_failed(now, asked, 0.0);
-    assert_eq!(holds.wait(now, "x"), Some(now + Duration::from_secs(9)));
+    assert_eq!(
+        holds.held_until(now, "x"),
+        Some(now + Duration::from_secs(9))
+    );
     asked.retry_after = Some(Duration::from_hours(24));
     let later = now + Duration::from_secs(9);
     holds.ingestor_failed(later, asked, 0.0);
-    assert_eq!(holds.wait(later, "x"), Some(later + MAX_RETRY_AFTER));
+    assert_eq!(holds.held_until(later, "x"), Some(later + MAX_RETRY_AFTER));
 }
 
 proptest::proptest! {

@@ -84,7 +84,7 @@ proptest! {
             }
         }
         let spent = (MINUTE / per_minute).saturating_mul(written.saturating_sub(1));
-        prop_assert!(spent <= (now - from) + burst(per_minute));
+        prop_assert!(spent <= (now - from) + burst_capacity(per_minute));
     }
 
     #[test]

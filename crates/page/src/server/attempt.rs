@@ -23,7 +23,7 @@ const MAX_SAMPLES: usize = 50;
 const MAX_LETTER_BYTES: usize = 64 * 1_024;
 
 #[derive(Deserialize)]
-pub(super) struct Attempt {
+pub(super) struct DryRunRequest {
     /// `namespace/name` of the Ingestor.
     ingestor: String,
     /// Text of the changed mapping to try. `None`: the mapping in force.
@@ -34,7 +34,7 @@ pub(super) struct Attempt {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct AttemptResult {
+struct DryRunResponse {
     /// Text of the Ingestor's mapping in force.
     in_force: String,
     /// Ids of the Ingestor's dead letters that nobody has processed again.
@@ -45,9 +45,9 @@ struct AttemptResult {
 
 /// Answers `POST /page/try`: dry-runs the mapping that the user has edited on a sample of the Ingestor's events, and
 /// compares it with the mapping in force. Only one dry run takes place at a time.
-pub(super) async fn attempt(
+pub(super) async fn dry_run(
     State(page): State<Arc<Page>>,
-    Json(request): Json<Attempt>,
+    Json(request): Json<DryRunRequest>,
 ) -> Response {
     if request
         .text
@@ -57,9 +57,9 @@ pub(super) async fn attempt(
         let why = format!("the mapping has more than {MAX_MAPPING_BYTES} bytes\n");
         return (StatusCode::PAYLOAD_TOO_LARGE, why).into_response();
     }
-    let _turn = page.memory.attempt_lock.lock().await;
+    let _guard = page.state.dry_run_lock.lock().await;
     let mappings = page.journal.tallies().into_iter();
-    let mut mappings = mappings.filter_map(|(uid, _)| page.mapping(&uid));
+    let mut mappings = mappings.filter_map(|(uid, _)| page.current_mapping(&uid));
     let wanted = mappings.find(|mapping| *mapping.name == *request.ingestor);
     let Some(in_force) = wanted.and_then(|mapping| mapping.compiled) else {
         let name = request.ingestor;
@@ -67,15 +67,15 @@ pub(super) async fn attempt(
         return (StatusCode::NOT_FOUND, why).into_response();
     };
     drop(mappings);
-    let chosen = page.id_with_payload(request.chosen.unwrap_or_default());
-    let (letters, events) = page.sample_events(&request.ingestor, &chosen).await;
-    let current = trial::mapping_text(in_force.spec());
-    let text = request.text.unwrap_or_else(|| current.clone());
+    let chosen_id = page.id_with_payload(request.chosen.unwrap_or_default());
+    let (dead_letter_ids, events) = page.sample_events(&request.ingestor, &chosen_id).await;
+    let current_text = trial::mapping_text(in_force.spec());
+    let text = request.text.unwrap_or_else(|| current_text.clone());
     let clock = Arc::clone(&page.clock);
-    json_in_background("try the mapping", move || AttemptResult {
-        in_force: current,
-        letters,
-        outcome: trial::attempt(&text, &in_force, &events, &chosen, &*clock),
+    json_in_background("try the mapping", move || DryRunResponse {
+        in_force: current_text,
+        letters: dead_letter_ids,
+        outcome: trial::dry_run(&text, &in_force, &events, &chosen_id, &*clock),
     })
     .await
 }
@@ -85,10 +85,11 @@ impl Page {
     /// payload was too large for memory and the event has an unreplayed dead letter: then it is that dead letter's id.
     fn id_with_payload(&self, chosen: String) -> String {
         let recent = chosen.parse().ok().and_then(|id| self.recent.get(id));
-        let large = recent.filter(|entry| !entry.kept.has_payload);
-        let letters = large.map(|entry| self.journal.unsettled(entry.kept.record.id));
-        let letter = letters.into_iter().flatten().next();
-        letter.map_or(chosen, |id| LetterName(id).to_string())
+        let without_payload = recent.filter(|entry| !entry.kept.has_payload);
+        let dead_letters =
+            without_payload.map(|entry| self.journal.unsettled(entry.kept.record.id));
+        let dead_letter = dead_letters.into_iter().flatten().next();
+        dead_letter.map_or(chosen, |id| LetterName(id).to_string())
     }
 
     /// Returns the ids of an Ingestor's unreplayed dead letters, and a sample of its events, each with its id, for a
@@ -99,9 +100,15 @@ impl Page {
         ingestor: &str,
         chosen: &str,
     ) -> (Vec<String>, Vec<(String, Record)>) {
-        self.scan_letters().await;
-        let letters = self.memory.cache.lock().letters.all().into_iter();
-        let letters: Vec<_> = letters
+        self.scan_dead_letters().await;
+        let dead_letters = self
+            .state
+            .cache
+            .lock()
+            .dead_letters
+            .unreplayed()
+            .into_iter();
+        let dead_letters: Vec<_> = dead_letters
             .filter(|letter| self.ingestor_name(&letter.ingestor) == ingestor)
             .collect();
         let mut recent = self.recent.newest(ingestor, usize::MAX);
@@ -113,13 +120,13 @@ impl Page {
         let chosen_entry = recent.first().filter(is_chosen);
         let chosen_record = chosen_entry.map(|entry| entry.kept.record.id);
         let mut events = Vec::new();
-        let others = letters.iter().filter(|letter| {
+        let other_letters = dead_letters.iter().filter(|letter| {
             let is_chosen =
                 Some(letter.id.record) == chosen_record || Some(letter.id) == chosen_letter;
             letter.body_bytes <= MAX_LETTER_BYTES && !is_chosen
         });
-        let others = others.map(|letter| letter.id);
-        let letter_ids = chosen_letter.into_iter().chain(others);
+        let other_letters = other_letters.map(|letter| letter.id);
+        let letter_ids = chosen_letter.into_iter().chain(other_letters);
         let mut letter_ids: Vec<_> = letter_ids.take(MAX_SAMPLES / 2).collect();
         // The list on the page keeps its order, whichever event is chosen.
         letter_ids.sort_unstable();
@@ -140,7 +147,7 @@ impl Page {
         for entry in recent {
             events.push((entry.id.to_string(), entry.kept.record.clone()));
         }
-        let names = letters
+        let names = dead_letters
             .iter()
             .map(|letter| LetterName(letter.id).to_string());
         (names.collect(), events)

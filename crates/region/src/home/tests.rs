@@ -15,34 +15,34 @@ use base::{
 
 #[test]
 fn regions_are_asked_by_health_then_order() {
-    use RegionHealth::{Refuses, Returning, Silent, Takes};
+    use RegionHealth::{Accepting, Recovering, Refusing, Unresponsive};
     let order = ["eu", "us", "ap"];
     let cases: &[(&str, &[RegionHealth], &str)] = &[
         // This region, the health of each listed region, and who stores the event.
-        ("eu", &[Takes, Takes, Takes], "keep us ap"),
-        ("us", &[Takes, Takes, Takes], "eu keep ap"),
-        ("ap", &[Takes, Takes, Takes], "eu us keep"),
-        ("us", &[Returning, Takes, Takes], "keep ap eu"),
+        ("eu", &[Accepting, Accepting, Accepting], "keep us ap"),
+        ("us", &[Accepting, Accepting, Accepting], "eu keep ap"),
+        ("ap", &[Accepting, Accepting, Accepting], "eu us keep"),
+        ("us", &[Recovering, Accepting, Accepting], "keep ap eu"),
         // A region that refuses is the last resort.
-        ("ap", &[Refuses, Takes, Takes], "us keep eu"),
-        ("eu", &[Refuses, Takes, Takes], "us ap keep"),
-        ("us", &[Refuses, Takes], "keep eu"),
-        ("ap", &[Silent, Refuses], "us"),
-        ("ap", &[Refuses, Returning], "us eu"),
+        ("ap", &[Refusing, Accepting, Accepting], "us keep eu"),
+        ("eu", &[Refusing, Accepting, Accepting], "us ap keep"),
+        ("us", &[Refusing, Accepting], "keep eu"),
+        ("ap", &[Unresponsive, Refusing], "us"),
+        ("ap", &[Refusing, Recovering], "us eu"),
         // A listed region keeps what nobody takes.
-        ("us", &[Refuses, Refuses], "keep eu"),
-        ("us", &[Silent, Silent, Silent], "keep"),
+        ("us", &[Refusing, Refusing], "keep eu"),
+        ("us", &[Unresponsive, Unresponsive, Unresponsive], "keep"),
         // A region that isn't listed stores nothing.
-        ("ap", &[Takes, Takes], "eu us"),
-        ("ap", &[Returning, Silent], "eu"),
-        ("ap", &[Silent, Silent], ""),
+        ("ap", &[Accepting, Accepting], "eu us"),
+        ("ap", &[Recovering, Unresponsive], "eu"),
+        ("ap", &[Unresponsive, Unresponsive], ""),
     ];
     for (own, states, expected) in cases {
         let health: BTreeMap<_, _> = order.into_iter().zip(*states).collect();
         let steps = steps(&order[..states.len()], own, |region| *health[region]);
         let names = steps.iter().map(|step| match step {
-            Step::Ask(region) => *region,
-            Step::Keep => "keep",
+            Step::Remote(region) => *region,
+            Step::Local => "keep",
         });
         let names = Vec::from_iter(names).join(" ");
         assert_eq!(names, *expected, "{own} {states:?}");
@@ -128,7 +128,7 @@ impl World {
         steps(order, REGIONS[from], |region| {
             let to = index(region);
             if to == from {
-                return RegionHealth::Takes;
+                return RegionHealth::Accepting;
             }
             self.known[&(from, to)].health(self.at())
         })
@@ -168,11 +168,11 @@ fn random_histories_agree_on_one_home() {
                 let own = REGIONS[from];
                 let steps = world.steps(from, &order);
                 let context = format!("seed {seed}, {} ms, {own}: {steps:?}", world.now);
-                let keeps = steps.contains(&Step::Keep);
+                let keeps = steps.contains(&Step::Local);
                 assert_eq!(keeps, order.contains(&own), "{context}");
-                assert!(!steps.contains(&Step::Ask(own)), "{context}");
+                assert!(!steps.contains(&Step::Remote(own)), "{context}");
                 let mut first_steps = steps.iter();
-                while let Some(Step::Ask(region)) = first_steps.next() {
+                while let Some(Step::Remote(region)) = first_steps.next() {
                     let (last, since) = world.answers[&(from, index(region))];
                     let silence = world.now - last;
                     assert!(silence <= millis(PROBE_TIMEOUT) + slack, "{context}");
@@ -182,8 +182,8 @@ fn random_histories_agree_on_one_home() {
                 }
                 if settled {
                     let chosen = steps.first().map(|step| match step {
-                        Step::Ask(region) => *region,
-                        Step::Keep => own,
+                        Step::Remote(region) => *region,
+                        Step::Local => own,
                     });
                     assert_eq!(chosen, home, "{context}");
                     agreed += 1;

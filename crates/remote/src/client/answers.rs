@@ -108,55 +108,55 @@ struct PendingCall {
 /// All requests of a core to a gateway that wait for an answer.
 #[derive(Debug, Default)]
 pub(super) struct PendingCalls {
-    by_number: HashMap<u64, PendingCall>,
-    next_number: u64,
+    by_id: HashMap<u64, PendingCall>,
+    next_id: u64,
 }
 
 impl PendingCalls {
     /// Adds a request to those that wait for the gateway, and returns the number that its answer will have.
     pub(super) fn register(&mut self, reply: Reply, fetch: Option<PartialFetch>) -> u64 {
-        let call = self.next_number;
-        self.next_number += 1;
-        self.by_number.insert(call, PendingCall { reply, fetch });
-        call
+        let call_id = self.next_id;
+        self.next_id += 1;
+        self.by_id.insert(call_id, PendingCall { reply, fetch });
+        call_id
     }
 
-    pub(super) fn is_pending(&self, call: u64) -> bool {
-        self.by_number.contains_key(&call)
+    pub(super) fn is_pending(&self, call_id: u64) -> bool {
+        self.by_id.contains_key(&call_id)
     }
 
     /// Removes a request to the gateway, because its caller no longer waits for the answer.
-    pub(super) fn forget(&mut self, call: u64) {
-        self.by_number.remove(&call);
+    pub(super) fn forget(&mut self, call_id: u64) {
+        self.by_id.remove(&call_id);
     }
 
     /// Ends all requests that wait for an answer from the gateway with this error.
     pub(super) fn fail_all(&mut self, error: &SubscriptionError) {
-        for (_, pending) in self.by_number.drain() {
+        for (_, pending) in self.by_id.drain() {
             // The caller may have stopped waiting.
             drop(pending.reply.send(Err(error.clone())));
         }
     }
 
-    pub(super) fn complete(&mut self, call: u64, answer: Result<Answer, SubscriptionError>) {
+    pub(super) fn complete(&mut self, call_id: u64, answer: Result<Answer, SubscriptionError>) {
         // The caller may have stopped waiting.
-        if let Some(pending) = self.by_number.remove(&call) {
+        if let Some(pending) = self.by_id.remove(&call_id) {
             drop(pending.reply.send(answer));
         }
     }
 
-    fn partial_fetch(&mut self, call: u64) -> Option<&mut PartialFetch> {
-        self.by_number.get_mut(&call)?.fetch.as_mut()
+    fn partial_fetch(&mut self, call_id: u64) -> Option<&mut PartialFetch> {
+        self.by_id.get_mut(&call_id)?.fetch.as_mut()
     }
 
     /// Passes the events of a finished fetch to the caller. `end` is true if the Ingestor's queue has no more events.
-    fn complete_fetch(&mut self, call: u64, end: bool) -> Result<(), Malformed> {
-        if let Some(fetch) = self.partial_fetch(call) {
+    fn complete_fetch(&mut self, call_id: u64, end: bool) -> Result<(), Malformed> {
+        if let Some(fetch) = self.partial_fetch(call_id) {
             if fetch.missing_bytes > 0 {
                 return Err(Malformed("a body ends early"));
             }
             let records = mem::take(&mut fetch.received);
-            self.complete(call, Ok(Answer::Fetched(Fetched { records, end })));
+            self.complete(call_id, Ok(Answer::Fetched(Fetched { records, end })));
         }
         Ok(())
     }
@@ -185,11 +185,11 @@ impl PendingCalls {
             }
             GatewayMessage::Spec(spec) => self.complete(spec.call, Ok(Answer::Spec(spec.text))),
             GatewayMessage::Oldest(oldest) => {
-                let at = oldest.accepted_at.map(Millis);
-                self.complete(oldest.call, Ok(Answer::Oldest(at)));
+                let accepted_at = oldest.accepted_at.map(Millis);
+                self.complete(oldest.call, Ok(Answer::Oldest(accepted_at)));
             }
             GatewayMessage::Failed(failed) => {
-                let error = codec::error(failed.why)?;
+                let error = codec::parse_error(failed.why)?;
                 self.complete(failed.call, Err(error));
             }
             GatewayMessage::Opened(_)
@@ -210,7 +210,7 @@ mod tests {
     use prost::Message as _;
 
     use super::*;
-    use crate::{ANSWER, PIECE_BYTES, codec::arbitrary, split};
+    use crate::{MAX_RESPONSE_BYTES, PIECE_BYTES, codec::arbitrary, split};
     use base::{Event, Position, RecordId};
 
     const LOG: LogId = LogId(7);
@@ -250,7 +250,7 @@ mod tests {
     /// Encodes and decodes a message, as if it had crossed the network.
     fn round_trip(what: GatewayMessage) -> GatewayMessage {
         let bytes = pb::Tell { what: Some(what) }.encode_to_vec();
-        assert!(bytes.len() <= ANSWER);
+        assert!(bytes.len() <= MAX_RESPONSE_BYTES);
         pb::Tell::decode(bytes.as_slice()).unwrap().what.unwrap()
     }
 
@@ -312,9 +312,9 @@ mod tests {
         }
     }
 
-    fn batch(call: u64, records: Vec<pb::Record>, last: bool) -> GatewayMessage {
+    fn batch(call_id: u64, records: Vec<pb::Record>, last: bool) -> GatewayMessage {
         GatewayMessage::Records(pb::Records {
-            call,
+            call: call_id,
             records,
             last,
             end: false,

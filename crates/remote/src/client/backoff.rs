@@ -18,7 +18,7 @@ pub(super) struct Backoff {
 impl Backoff {
     /// Returns the wait before the next attempt to connect. `jitter` is a random number from 0 to 1 that changes
     /// the wait, so that many cores don't connect at the same moment.
-    pub(super) fn next(&mut self, jitter: f64) -> Duration {
+    pub(super) fn next_delay(&mut self, jitter: f64) -> Duration {
         let doubled = FIRST_WAIT.saturating_mul(2_u32.saturating_pow(self.failures.min(16)));
         self.failures = self.failures.saturating_add(1);
         doubled
@@ -34,10 +34,12 @@ mod tests {
     #[test]
     fn waits_double_up_to_a_second() {
         let mut backoff = Backoff::default();
-        let waits: Vec<u128> = (0..10).map(|_| backoff.next(1.0).as_millis()).collect();
+        let waits: Vec<u128> = (0..10)
+            .map(|_| backoff.next_delay(1.0).as_millis())
+            .collect();
         assert_eq!(waits, [20, 40, 80, 160, 320, 640, 1000, 1000, 1000, 1000]);
-        assert_eq!(Backoff::default().next(0.0), FIRST_WAIT / 2);
+        assert_eq!(Backoff::default().next_delay(0.0), FIRST_WAIT / 2);
         let mut worn = Backoff { failures: u32::MAX };
-        assert_eq!(worn.next(2.0), MAX_WAIT);
+        assert_eq!(worn.next_delay(2.0), MAX_WAIT);
     }
 }

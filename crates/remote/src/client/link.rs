@@ -15,9 +15,9 @@ use tracing::debug;
 
 use self::state::State;
 use super::{
-    Backoff, CALL_TIMEOUT, Shared, malformed,
-    queue::{EndOnDrop, Queue},
-    stopped_error, stream_ended, unreachable,
+    Backoff, CALL_TIMEOUT, Shared, malformed_status,
+    queue::{CloseOnDrop, SendQueue},
+    stopped_error, stream_ended, unreachable_error,
 };
 use crate::{
     MAX_CALLS, MAX_FETCHES,
@@ -29,23 +29,23 @@ use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, Subscription, Subscript
 
 /// Maximum number of Ingestors with new events that a core remembers until it fetches the events. No gateway has so
 /// many Ingestors, so the connection to one that reports more is closed.
-const MAX_DIRTY: usize = 100_000;
+const MAX_READY_INGESTORS: usize = 100_000;
 
 /// A core's subscription to the journal of a gateway. Dropping it ends the connection.
 #[derive(Debug)]
 pub(super) struct RemoteSubscription {
-    inner: Arc<Inner>,
+    connection: Arc<Connection>,
     _stop_guard: DropGuard,
     /// Keeps the connection to the gateway open as long as this subscription exists.
     _client_guard: Arc<DropGuard>,
 }
 
 #[derive(Debug)]
-struct Inner {
+struct Connection {
     shared: Arc<Shared>,
     holder: Holder,
     state: Mutex<State>,
-    news: Notify,
+    state_changed: Notify,
     fetch_permits: Semaphore,
     call_permits: Semaphore,
     /// Notified when the gateway has not answered a request in time. The connection is then replaced by a new one.
@@ -64,10 +64,10 @@ impl RemoteSubscription {
         holder: Holder,
     ) -> Result<Arc<Self>, SubscriptionError> {
         let stop = shared.stop.child_token();
-        let inner = Arc::new(Inner {
+        let connection = Arc::new(Connection {
             holder,
             state: Mutex::default(),
-            news: Notify::new(),
+            state_changed: Notify::new(),
             fetch_permits: Semaphore::new(MAX_FETCHES),
             call_permits: Semaphore::new(MAX_CALLS - MAX_FETCHES),
             timed_out: Notify::new(),
@@ -75,16 +75,16 @@ impl RemoteSubscription {
             shared,
         });
         let subscription = Arc::new(Self {
-            inner: Arc::clone(&inner),
+            connection: Arc::clone(&connection),
             _stop_guard: stop.drop_guard(),
             _client_guard: client_guard,
         });
         let (first_attempt, mut attempt_result) = watch::channel(None);
-        let tasks = inner.shared.tasks.clone();
+        let tasks = connection.shared.tasks.clone();
         tasks.spawn("journal link", async move {
-            let connecting = inner.keep_connected(&first_attempt);
-            inner.stop.run_until_cancelled(connecting).await;
-            inner.disconnect(&stopped_error());
+            let connecting = connection.keep_connected(&first_attempt);
+            connection.stop.run_until_cancelled(connecting).await;
+            connection.disconnect(&stopped_error());
         });
         let result = attempt_result.wait_for(Option::is_some).await;
         let result = result.map_err(|_gone| stopped_error())?.clone();
@@ -95,14 +95,14 @@ impl RemoteSubscription {
     }
 }
 
-impl Inner {
+impl Connection {
     /// Connects to the gateway and processes its messages. Connects again whenever the connection ends, until the
     /// subscription is dropped.
     async fn keep_connected(&self, first_attempt: &watch::Sender<FirstAttempt>) {
         let mut backoff = Backoff::default();
         while !self.stop.is_cancelled() {
-            let pause = tokio::time::sleep(backoff.next(rand::random()));
-            let queue = EndOnDrop(Arc::default());
+            let retry_delay = tokio::time::sleep(backoff.next_delay(rand::random()));
+            let queue = CloseOnDrop(Arc::default());
             let reason = match self.connect(&queue.0).await {
                 Ok(messages) => {
                     backoff = Backoff::default();
@@ -113,7 +113,7 @@ impl Inner {
                 Err(status) => status,
             };
             drop(queue);
-            let error = unreachable(&reason);
+            let error = unreachable_error(&reason);
             debug!(log = %self.shared.log, %error, "a subscription's connection ended");
             self.disconnect(&error);
             let has_never_opened = first_attempt.borrow().is_none();
@@ -122,7 +122,7 @@ impl Inner {
                 first_attempt.send_replace(Some(Err(error)));
                 return;
             }
-            pause.await;
+            retry_delay.await;
         }
     }
 
@@ -131,12 +131,12 @@ impl Inner {
         let mut state = self.state.lock();
         state.outbox = None;
         state.reclaim = None;
-        state.pending.fail_all(error);
+        state.pending_calls.fail_all(error);
     }
 
     /// Opens a new stream to the gateway, checks that it still has the same journal, and claims the core's buckets
     /// again.
-    async fn connect(&self, queue: &Arc<Queue>) -> Result<Streaming<pb::Tell>, Status> {
+    async fn connect(&self, queue: &Arc<SendQueue>) -> Result<Streaming<pb::Tell>, Status> {
         let holder = self.holder.0.as_ref().to_owned();
         queue.try_push(CoreMessage::Open(pb::Open { holder }));
         let connecting = async {
@@ -144,10 +144,12 @@ impl Inner {
             let response = client.follow(Arc::clone(queue).stream()).await?;
             let mut messages = response.into_inner();
             let Some(GatewayMessage::Opened(opened)) = next_message(&mut messages).await? else {
-                return Err(malformed(Malformed("a subscription begins with `opened`")));
+                return Err(malformed_status(Malformed(
+                    "a subscription begins with `opened`",
+                )));
             };
             if LogId(opened.log) != self.shared.log {
-                self.shared.record_successor(LogId(opened.log));
+                self.shared.on_journal_replaced(LogId(opened.log));
                 return Err(Status::unavailable("the gateway has another log"));
             }
             self.claim_again(queue, &mut messages).await?;
@@ -161,15 +163,15 @@ impl Inner {
     /// Claims the buckets that the core holds on a new connection, and processes messages until the gateway answers.
     async fn claim_again(
         &self,
-        queue: &Arc<Queue>,
+        queue: &Arc<SendQueue>,
         messages: &mut Streaming<pb::Tell>,
     ) -> Result<(), Status> {
         let (reply, mut answer) = oneshot::channel();
         let message = {
             let mut state = self.state.lock();
-            let call = state.pending.register(reply, None);
+            let call = state.pending_calls.register(reply, None);
             state.reclaim = Some((call, Arc::clone(queue)));
-            let held = state.buckets.iter();
+            let held = state.held_buckets.iter();
             let claims = held.map(|(bucket, epoch)| codec::claim_at(*bucket, *epoch));
             let claims = claims.collect();
             pb::ClaimBuckets { call, claims }
@@ -177,7 +179,7 @@ impl Inner {
         queue.try_push(CoreMessage::Claim(message));
         loop {
             let next = next_message(messages).await?.ok_or_else(stream_ended)?;
-            self.handle(next).map_err(malformed)?;
+            self.handle(next).map_err(malformed_status)?;
             match answer.try_recv() {
                 Ok(Ok(_)) => return Ok(()),
                 Ok(Err(error)) => return Err(Status::unavailable(error.to_string())),
@@ -203,7 +205,7 @@ impl Inner {
                 Err(status) => return status,
             };
             if let Err(error) = handled {
-                return malformed(error);
+                return malformed_status(error);
             }
         }
     }
@@ -214,13 +216,17 @@ impl Inner {
         match message {
             GatewayMessage::Ready(ready) => {
                 for uid in ready.ingestors {
-                    state.dirty_queues.insert(codec::ingestor(uid)?);
+                    state
+                        .ready_ingestors
+                        .insert(codec::parse_ingestor_uid(uid)?);
                 }
-                if state.dirty_queues.len() > MAX_DIRTY {
+                if state.ready_ingestors.len() > MAX_READY_INGESTORS {
                     return Err(Malformed("more queues than any gateway has"));
                 }
             }
-            GatewayMessage::Lost(fenced) => state.handle_lost(codec::fenced(fenced)?, &self.holder),
+            GatewayMessage::Lost(fenced) => {
+                state.handle_lost(codec::parse_fenced(fenced)?, &self.holder);
+            }
             GatewayMessage::Claimed(claimed) => state.handle_claimed(claimed, &self.holder)?,
             answer @ (GatewayMessage::Opened(_)
             | GatewayMessage::Records(_)
@@ -228,10 +234,10 @@ impl Inner {
             | GatewayMessage::Committed(_)
             | GatewayMessage::Spec(_)
             | GatewayMessage::Oldest(_)
-            | GatewayMessage::Failed(_)) => return state.pending.handle(answer),
+            | GatewayMessage::Failed(_)) => return state.pending_calls.handle(answer),
         }
         drop(state);
-        self.news.notify_waiters();
+        self.state_changed.notify_waiters();
         Ok(())
     }
 }
@@ -239,45 +245,52 @@ impl Inner {
 async fn next_message(
     messages: &mut Streaming<pb::Tell>,
 ) -> Result<Option<GatewayMessage>, Status> {
-    let empty = || malformed(Malformed("nothing is told"));
+    let empty = || malformed_status(Malformed("nothing is told"));
     let message = messages.message().await?;
-    message.map(|tell| tell.what.ok_or_else(empty)).transpose()
+    message
+        .map(|envelope| envelope.what.ok_or_else(empty))
+        .transpose()
 }
 
 impl Subscription for RemoteSubscription {
     fn log(&self) -> LogId {
-        self.inner.shared.log
+        self.connection.shared.log
     }
 
     fn claim(&self, claims: Vec<Claim>) -> BoxFuture<'_, Result<Vec<Fenced>, SubscriptionError>> {
-        self.inner.claim(claims).boxed()
+        self.connection.claim(claims).boxed()
     }
 
     fn release(&self, buckets: &[Bucket]) {
-        let mut state = self.inner.state.lock();
+        let mut state = self.connection.state.lock();
         for bucket in buckets {
-            if let Some(epoch) = state.buckets.remove(bucket) {
+            if let Some(epoch) = state.held_buckets.remove(bucket) {
                 let fenced = Fenced {
                     bucket: *bucket,
                     epoch,
-                    holder: self.inner.holder.clone(),
+                    holder: self.connection.holder.clone(),
                 };
                 state.owned_by_others.insert(*bucket, fenced);
             }
         }
         let is_kept = |uid: &IngestorUid| !buckets.contains(&Bucket::of(uid));
-        state.dirty_queues.retain(is_kept);
+        state.ready_ingestors.retain(is_kept);
         if let Some(outbox) = &state.outbox {
             outbox.release(buckets);
         }
     }
 
     fn epoch(&self, bucket: Bucket) -> Option<Epoch> {
-        self.inner.state.lock().buckets.get(&bucket).copied()
+        self.connection
+            .state
+            .lock()
+            .held_buckets
+            .get(&bucket)
+            .copied()
     }
 
     fn ready(&self) -> BoxFuture<'_, Result<Vec<IngestorUid>, SubscriptionError>> {
-        self.inner.ready().boxed()
+        self.connection.ready().boxed()
     }
 
     fn fetch(
@@ -286,21 +299,23 @@ impl Subscription for RemoteSubscription {
         after: Option<Position>,
         limit: FetchLimit,
     ) -> BoxFuture<'_, Result<Fetched, SubscriptionError>> {
-        self.inner.fetch(ingestor.clone(), after, limit).boxed()
+        self.connection
+            .fetch(ingestor.clone(), after, limit)
+            .boxed()
     }
 
     fn spec(
         &self,
         digest: SpecDigest,
     ) -> BoxFuture<'_, Result<Option<Arc<str>>, SubscriptionError>> {
-        self.inner.spec(digest).boxed()
+        self.connection.spec(digest).boxed()
     }
 
     fn oldest(
         &self,
         ingestor: &IngestorUid,
     ) -> BoxFuture<'_, Result<Option<Millis>, SubscriptionError>> {
-        self.inner.oldest(ingestor.clone()).boxed()
+        self.connection.oldest(ingestor.clone()).boxed()
     }
 
     fn commit(
@@ -308,6 +323,6 @@ impl Subscription for RemoteSubscription {
         ingestor: &IngestorUid,
         ends: Vec<Ended>,
     ) -> BoxFuture<'_, Result<(), SubscriptionError>> {
-        self.inner.commit(ingestor.clone(), ends).boxed()
+        self.connection.commit(ingestor.clone(), ends).boxed()
     }
 }

@@ -18,7 +18,7 @@ use base::Bucket;
 const CAPACITY: usize = 4 * MAX_CALLS;
 
 #[derive(Debug, Default)]
-pub(super) struct Queue {
+pub(super) struct SendQueue {
     state: Mutex<QueueState>,
     notify: Notify,
 }
@@ -26,20 +26,20 @@ pub(super) struct Queue {
 #[derive(Debug, Default)]
 struct QueueState {
     messages: VecDeque<CoreMessage>,
-    is_ended: bool,
+    is_closed: bool,
 }
 
 /// Ends the queue of messages to the gateway when it is dropped. The gateway then sends this core no more events.
 #[derive(Debug)]
-pub(super) struct EndOnDrop(pub(super) Arc<Queue>);
+pub(super) struct CloseOnDrop(pub(super) Arc<SendQueue>);
 
-impl Drop for EndOnDrop {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        self.0.end();
+        self.0.close();
     }
 }
 
-impl Queue {
+impl SendQueue {
     /// Adds a message for the gateway. Returns `false` if the queue is full, because the gateway reads no messages.
     pub(super) fn try_push(&self, message: CoreMessage) -> bool {
         let mut state = self.state.lock();
@@ -70,9 +70,9 @@ impl Queue {
     }
 
     /// Ends the stream to the gateway and drops the messages that still wait.
-    fn end(&self) {
+    fn close(&self) {
         let mut state = self.state.lock();
-        state.is_ended = true;
+        state.is_closed = true;
         state.messages.clear();
         drop(state);
         self.notify.notify_one();
@@ -82,8 +82,10 @@ impl Queue {
     fn pop(&self) -> Poll<Option<pb::Ask>> {
         let mut state = self.state.lock();
         match state.messages.pop_front() {
-            Some(what) => Poll::Ready(Some(pb::Ask { what: Some(what) })),
-            None if state.is_ended => Poll::Ready(None),
+            Some(message) => Poll::Ready(Some(pb::Ask {
+                what: Some(message),
+            })),
+            None if state.is_closed => Poll::Ready(None),
             None => Poll::Pending,
         }
     }
@@ -94,7 +96,7 @@ impl Queue {
             loop {
                 // No message is missed between `pop` and the wait: `Notify` stores a permit for the only reader.
                 if let Poll::Ready(next) = queue.pop() {
-                    return next.map(|ask| (ask, queue));
+                    return next.map(|message| (message, queue));
                 }
                 queue.notify.notified().await;
             }

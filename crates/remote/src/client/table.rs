@@ -13,18 +13,18 @@ use journal::{Tally, changes::Changes, facts::Facts};
 const MAX_INGESTORS: usize = 100_000;
 
 #[derive(Debug, Default)]
-pub(super) struct Table {
+pub(super) struct StateTable {
     pub(super) tallies: HashMap<IngestorUid, Tally>,
     pub(super) facts: HashMap<IngestorUid, Facts>,
     /// Ingestors whose event counts or state have changed. Readers look only at these, and not at all Ingestors.
     pub(super) changes: Changes<IngestorUid>,
 }
 
-impl Table {
+impl StateTable {
     /// Stores the event counts and states in a gateway's message. Returns `true` if it is the last one of an update.
     pub(super) fn apply(&mut self, update: pb::Standing) -> Result<bool, Malformed> {
         for ingestor in update.ingestors {
-            let uid = codec::ingestor(ingestor.uid)?;
+            let uid = codec::parse_ingestor_uid(ingestor.uid)?;
             self.changes.note(&uid);
             if let Some(tally) = &ingestor.tally {
                 self.tallies.insert(uid.clone(), codec::tally(tally));
@@ -34,12 +34,12 @@ impl Table {
             }
         }
         for uid in update.without_tally {
-            let uid = codec::ingestor(uid)?;
+            let uid = codec::parse_ingestor_uid(uid)?;
             self.changes.note(&uid);
             self.tallies.remove(&uid);
         }
         for uid in update.without_facts {
-            let uid = codec::ingestor(uid)?;
+            let uid = codec::parse_ingestor_uid(uid)?;
             self.changes.note(&uid);
             self.facts.remove(&uid);
         }

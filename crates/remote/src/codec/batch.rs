@@ -3,7 +3,9 @@
 use bytes::{Bytes, BytesMut};
 use prost::Message as _;
 
-use super::{Malformed, epoch, event, fenced, from_fenced, holder, ingestor};
+use super::{
+    Malformed, event, from_fenced, parse_epoch, parse_fenced, parse_holder, parse_ingestor_uid,
+};
 use crate::{
     PIECE_BYTES,
     pb::{self, append_request::What, append_response::Outcome},
@@ -14,14 +16,14 @@ use journal::batch::{Batch, BatchCounts, NotTaken, Sourced};
 
 /// The longest body of an event from a source inside the cluster, in bytes. An API server stores 1.5 MiB for an
 /// object, and its JSON may be several times as long.
-pub const MOST_BODY: usize = 8 * 1024 * 1024;
+pub const MAX_SOURCE_BODY: usize = 8 * 1024 * 1024;
 
 /// Parses the header of a batch of events. The events follow in later messages.
 pub fn batch(batch: pb::Batch) -> Result<Batch, Malformed> {
     Ok(Batch {
-        ingestor: ingestor(batch.ingestor)?,
-        holder: holder(&batch.holder)?,
-        epoch: epoch(batch.epoch)?,
+        ingestor: parse_ingestor_uid(batch.ingestor)?,
+        holder: parse_holder(&batch.holder)?,
+        epoch: parse_epoch(batch.epoch)?,
         accepted_at: Millis(batch.accepted_at),
         events: Vec::new(),
     })
@@ -33,14 +35,14 @@ pub struct Incoming {
     event: Sourced,
     missing_bytes: usize,
     /// The part of the event's body that has come so far.
-    body: BytesMut,
+    received_body: BytesMut,
 }
 
 impl Incoming {
     /// Creates an event from the first message about it, which has at least the beginning of the event's body.
     pub fn new(event: pb::SourcedEvent) -> Result<Self, Malformed> {
         let length = usize::try_from(event.body_length).ok();
-        let length = length.filter(|length| *length <= MOST_BODY);
+        let length = length.filter(|length| *length <= MAX_SOURCE_BODY);
         let length = length.ok_or(Malformed("an object has at most 8 MiB"))?;
         let missing = length.checked_sub(event.body.len());
         let no_key = Malformed("an event of a source has a key");
@@ -53,7 +55,7 @@ impl Incoming {
                 headers: event::parse_headers(event.headers),
                 body: event.body,
             },
-            body: BytesMut::new(),
+            received_body: BytesMut::new(),
         })
     }
 
@@ -66,18 +68,18 @@ impl Incoming {
         if part.is_empty() || part.len() > self.missing_bytes {
             return Err(Malformed("a part is no part of the body before it"));
         }
-        if self.body.is_empty() {
-            self.body.extend_from_slice(&self.event.body);
+        if self.received_body.is_empty() {
+            self.received_body.extend_from_slice(&self.event.body);
         }
-        self.body.extend_from_slice(part);
+        self.received_body.extend_from_slice(part);
         self.missing_bytes -= part.len();
         Ok(())
     }
 
     /// Returns the received event. The whole body must have arrived.
     pub fn into_event(mut self) -> Sourced {
-        if !self.body.is_empty() {
-            self.event.body = self.body.freeze();
+        if !self.received_body.is_empty() {
+            self.event.body = self.received_body.freeze();
         }
         self.event
     }
@@ -92,16 +94,16 @@ pub fn from_batch(batch: Batch) -> Vec<pb::AppendRequest> {
         epoch: batch.epoch.0,
         accepted_at: batch.accepted_at.0,
     };
-    let (mut messages, mut unsent) = (vec![What::Batch(head)], Vec::new());
+    let (mut messages, mut pending_events) = (vec![What::Batch(head)], Vec::new());
     let events_message = |events| What::Events(pb::SourcedEvents { events });
     for event in batch.events {
-        let (event, mut body_rest) = from_event(event);
-        unsent.push(event);
+        let (event, mut body_rest) = encode_event(event);
+        pending_events.push(event);
         if body_rest.is_empty() {
             continue;
         }
-        let before = std::mem::take(&mut unsent);
-        let lists = split::split_by_size(before.into_iter(), pb::SourcedEvent::encoded_len);
+        let events = std::mem::take(&mut pending_events);
+        let lists = split::split_by_size(events.into_iter(), pb::SourcedEvent::encoded_len);
         messages.extend(lists.into_iter().map(events_message));
         while !body_rest.is_empty() {
             messages.push(What::Part(
@@ -109,21 +111,21 @@ pub fn from_batch(batch: Batch) -> Vec<pb::AppendRequest> {
             ));
         }
     }
-    let lists = split::split_by_size(unsent.into_iter(), pb::SourcedEvent::encoded_len);
+    let lists = split::split_by_size(pending_events.into_iter(), pb::SourcedEvent::encoded_len);
     messages.extend(lists.into_iter().map(events_message));
     let message = |what| pb::AppendRequest { what: Some(what) };
     messages.into_iter().map(message).collect()
 }
 
 /// Converts an event into a message with the beginning of its body, and returns the rest of the body.
-fn from_event(event: Sourced) -> (pb::SourcedEvent, Bytes) {
+fn encode_event(event: Sourced) -> (pb::SourcedEvent, Bytes) {
     let length = u64::try_from(event.body.len()).unwrap_or(u64::MAX);
     let mut body = event.body;
     let rest = body.split_off(body.len().min(PIECE_BYTES));
     let event = pb::SourcedEvent {
         id: event.id.as_ref().to_owned(),
-        key: Some(event::from_key(event.key)),
-        headers: event::from_headers(event.headers),
+        key: Some(event::encode_key(event.key)),
+        headers: event::encode_headers(event.headers),
         body,
         body_length: length,
     };
@@ -150,7 +152,7 @@ pub fn from_outcome(outcome: Result<BatchCounts, NotTaken>) -> Option<pb::Append
 }
 
 /// Parses a gateway's answer to a batch of events: the counts, or the reason for the refusal.
-pub fn outcome(response: pb::AppendResponse) -> Result<BatchCounts, NotTaken> {
+pub fn parse_append_response(response: pb::AppendResponse) -> Result<BatchCounts, NotTaken> {
     let malformed = |error: Malformed| NotTaken::Unreachable(error.to_string());
     match response.outcome {
         Some(Outcome::Taken(counts)) => Ok(BatchCounts {
@@ -158,7 +160,7 @@ pub fn outcome(response: pb::AppendResponse) -> Result<BatchCounts, NotTaken> {
             known: counts.known,
             too_large: counts.too_large,
         }),
-        Some(Outcome::Fenced(owner)) => Err(fenced(owner).map_err(malformed)?.into()),
+        Some(Outcome::Fenced(owner)) => Err(parse_fenced(owner).map_err(malformed)?.into()),
         Some(Outcome::NoSpec(_)) => Err(NotTaken::NoSpec),
         Some(Outcome::Full(why)) => Err(NotTaken::Full(why)),
         Some(Outcome::Disk(why)) => Err(NotTaken::Disk(why)),

@@ -7,7 +7,7 @@ use base::{
     RecordId,
 };
 
-use super::{Malformed, digest, parse_array, parse_position};
+use super::{Malformed, parse_array, parse_digest, parse_position};
 use crate::{MAX_BODY, pb};
 
 /// Maximum time for which a journal remembers an idempotency key, in milliseconds: a hundred years.
@@ -27,7 +27,7 @@ pub fn record(
     let missing = missing.ok_or(Malformed("a body is longer than it says"))?;
     let event = Event {
         ingestor: ingestor.clone(),
-        spec: digest(&record.spec)?,
+        spec: parse_digest(&record.spec)?,
         event_id: record.event_id.into(),
         key: record.key.map(parse_key).transpose()?,
         payload: PayloadDigest(parse_array(&record.payload, "a digest has 32 bytes")?),
@@ -61,15 +61,15 @@ pub fn from_record(record: Record, max_body: usize) -> (pb::Record, Bytes) {
         position: record.id.position.0,
         spec: Bytes::copy_from_slice(&event.spec.0),
         event_id: event.event_id.as_ref().to_owned(),
-        key: event.key.map(from_key),
+        key: event.key.map(encode_key),
         payload: Bytes::copy_from_slice(&event.payload.0),
         accepted_at: event.accepted_at.0,
         replay_of: match event.origin {
             Origin::Request => None,
-            Origin::Replay { letter } => Some(from_letter_id(letter)),
+            Origin::Replay { letter } => Some(encode_letter_id(letter)),
         },
         traceparent: event.traceparent.map(Into::into),
-        headers: from_headers(event.headers),
+        headers: encode_headers(event.headers),
         query: event.query.into(),
         body,
         body_length: length,
@@ -82,7 +82,7 @@ pub(super) fn parse_headers(headers: Vec<pb::Header>) -> Vec<(Box<str>, Box<str>
     headers.into_iter().map(to_pair).collect()
 }
 
-pub(super) fn from_headers(headers: Vec<(Box<str>, Box<str>)>) -> Vec<pb::Header> {
+pub(super) fn encode_headers(headers: Vec<(Box<str>, Box<str>)>) -> Vec<pb::Header> {
     let to_message = |(name, value): (Box<str>, Box<str>)| pb::Header {
         name: name.into(),
         value: value.into(),
@@ -101,7 +101,7 @@ pub(super) fn parse_key(key: pb::Key) -> Result<Key, Malformed> {
     })
 }
 
-pub(super) fn from_key(key: Key) -> pb::Key {
+pub(super) fn encode_key(key: Key) -> pb::Key {
     let window = u64::try_from(key.window.as_millis()).unwrap_or(MAX_WINDOW_MS);
     pb::Key {
         hash: Bytes::copy_from_slice(&key.hash.0),
@@ -120,7 +120,7 @@ fn parse_letter_id(id: pb::LetterId) -> Result<LetterId, Malformed> {
     })
 }
 
-const fn from_letter_id(id: LetterId) -> pb::LetterId {
+const fn encode_letter_id(id: LetterId) -> pb::LetterId {
     pb::LetterId {
         log: id.record.log.0,
         position: id.record.position.0,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Malformed, epoch, fenced, from_fenced, holder, ingestor};
+use super::{Malformed, from_fenced, parse_epoch, parse_fenced, parse_holder, parse_ingestor_uid};
 use crate::pb::{self, send_response::Outcome};
 use journal::outgoing::{Answer, NotSent, Sending};
 
@@ -11,12 +11,12 @@ use journal::outgoing::{Answer, NotSent, Sending};
 pub fn sending(request: pb::SendRequest) -> Result<Sending, Malformed> {
     let others = <[u64; 5]>::try_from(request.others);
     Ok(Sending {
-        destination: ingestor(request.destination)?,
+        destination: parse_ingestor_uid(request.destination)?,
         namespace: request.namespace.into(),
         name: request.name.into(),
         generation: request.generation,
-        holder: holder(&request.holder)?,
-        epoch: epoch(request.epoch)?,
+        holder: parse_holder(&request.holder)?,
+        epoch: parse_epoch(request.epoch)?,
         observations: request.observations,
         others: others.map_err(|_other| Malformed("there are five severities"))?,
     })
@@ -56,7 +56,7 @@ pub fn from_sent(outcome: Result<Answer, NotSent>) -> Option<pb::SendResponse> {
 }
 
 /// Parses a gateway's result of sending Observations to a Destination: the receiver's answer, or why there is none.
-pub fn sent(response: pb::SendResponse) -> Result<Answer, NotSent> {
+pub fn parse_send_response(response: pb::SendResponse) -> Result<Answer, NotSent> {
     let malformed = |error: Malformed| NotSent::Unreachable(error.to_string());
     match response.outcome {
         Some(Outcome::Answered(answer)) => Ok(Answer {
@@ -66,7 +66,7 @@ pub fn sent(response: pb::SendResponse) -> Result<Answer, NotSent> {
             host: answer.host,
         }),
         Some(Outcome::Held(pb::Held { reason, message })) => Err(NotSent::Held { reason, message }),
-        Some(Outcome::Fenced(owner)) => Err(fenced(owner).map_err(malformed)?.into()),
+        Some(Outcome::Fenced(owner)) => Err(parse_fenced(owner).map_err(malformed)?.into()),
         Some(Outcome::Closing(_)) => Err(NotSent::Closing),
         None => Err(malformed(Malformed("an answer says what became of it"))),
     }

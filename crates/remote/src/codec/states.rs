@@ -83,7 +83,10 @@ pub fn facts(facts: pb::Facts) -> Result<Facts, Malformed> {
         Ok(Unused { secret, values })
     };
     let unused = facts.unused.into_iter().map(to_unused);
-    let requests = facts.refused_requests.into_iter().map(refused_requests);
+    let requests = facts
+        .refused_requests
+        .into_iter()
+        .map(parse_refused_requests);
     Ok(Facts {
         generation: facts.generation,
         serving: facts.serving,
@@ -99,7 +102,7 @@ pub fn facts(facts: pb::Facts) -> Result<Facts, Malformed> {
     })
 }
 
-fn refused_requests(requests: pb::RefusedRequests) -> RefusedRequests {
+fn parse_refused_requests(requests: pb::RefusedRequests) -> RefusedRequests {
     RefusedRequests {
         reason: requests.reason.into(),
         count: requests.count,
@@ -110,7 +113,7 @@ fn refused_requests(requests: pb::RefusedRequests) -> RefusedRequests {
     }
 }
 
-fn from_refused_requests(requests: &RefusedRequests) -> pb::RefusedRequests {
+fn encode_refused_requests(requests: &RefusedRequests) -> pb::RefusedRequests {
     let requests = requests.clone();
     pb::RefusedRequests {
         reason: requests.reason.into_owned(),
@@ -137,18 +140,18 @@ pub fn from_facts(facts: &Facts) -> pb::Facts {
         Some(Refusal::Expression(why)) => (Some(why.clone()), None),
         Some(Refusal::Configuration(why)) => (None, Some(why.clone())),
     };
-    let unused = |unused: &Unused| pb::Unused {
+    let encode_unused = |unused: &Unused| pb::Unused {
         secret: unused.secret.clone(),
         values: u64::try_from(unused.values).unwrap_or(u64::MAX),
     };
-    let requests = facts.refused_requests.iter().map(from_refused_requests);
+    let requests = facts.refused_requests.iter().map(encode_refused_requests);
     pb::Facts {
         generation: facts.generation,
         serving: facts.serving,
         secret_missing: missing,
         secret_forbidden: forbidden,
         secret_unfit: unfit,
-        unused: facts.unused.iter().map(unused).collect(),
+        unused: facts.unused.iter().map(encode_unused).collect(),
         keys: facts.keys.clone(),
         share_full: facts.share_full,
         refused_expression: expression,

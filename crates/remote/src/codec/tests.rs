@@ -171,13 +171,13 @@ proptest! {
         number in 0..BUCKETS, at in option::of(0..=MOST), pod in "[a-z][a-z0-9-]{0,20}", life in 1..1_000_u64,
     ) {
         let claim = Claim { bucket: Bucket(number), epoch: at.map(Epoch) };
-        prop_assert_eq!(claims(vec![round_trip(&from_claim(&claim))]).unwrap(), [claim]);
+        prop_assert_eq!(parse_claims(vec![round_trip(&from_claim(&claim))]).unwrap(), [claim]);
         let held = Fenced {
             bucket: Bucket(number),
             epoch: Epoch(at.unwrap_or_default()),
             holder: Holder(format!("{pod}#{life}").into()),
         };
-        prop_assert_eq!(fenced(round_trip(&from_fenced(&held))).unwrap(), held);
+        prop_assert_eq!(parse_fenced(round_trip(&from_fenced(&held))).unwrap(), held);
     }
 
     #[test]
@@ -199,13 +199,13 @@ proptest! {
     ) {
         let strange = Bytes::from(short);
         let number = u32::try_from(big >> 32).unwrap();
-        ignore(digest(&strange));
-        ignore(ingestor(long.clone()));
-        ignore(holder(&long));
+        ignore(parse_digest(&strange));
+        ignore(parse_ingestor_uid(long.clone()));
+        ignore(parse_holder(&long));
         ignore(buckets(&[number]));
-        ignore(limit(number, big));
-        ignore(after(Some(big)));
-        ignore(claims(vec![pb::Claim { bucket: number, epoch: Some(big) }]));
+        ignore(parse_fetch_limit(number, big));
+        ignore(parse_after(Some(big)));
+        ignore(parse_claims(vec![pb::Claim { bucket: number, epoch: Some(big) }]));
         let strange_end = pb::Ended { position: big, end: i32::from_ne_bytes(number.to_ne_bytes()), ..Default::default() };
         ignore(ended(strange_end));
         let uid = IngestorUid("uid".into());
@@ -221,7 +221,7 @@ proptest! {
             ignore(facts(message));
         }
         if let Ok(message) = pb::Failed::decode(bytes.as_slice()) {
-            ignore(error(message.why));
+            ignore(parse_error(message.why));
         }
     }
 }
@@ -229,20 +229,20 @@ proptest! {
 #[test]
 fn malformed_values_are_refused() {
     let claim = |bucket, epoch| vec![pb::Claim { bucket, epoch }];
-    assert!(claims(claim(1023, Some(MOST))).is_ok());
-    claims(claim(1024, None)).unwrap_err();
-    claims(claim(u32::MAX, None)).unwrap_err();
-    claims(claim(0, Some(MOST + 1))).unwrap_err();
-    claims(vec![pb::Claim::default(); 1025]).unwrap_err();
+    assert!(parse_claims(claim(1023, Some(MOST))).is_ok());
+    parse_claims(claim(1024, None)).unwrap_err();
+    parse_claims(claim(u32::MAX, None)).unwrap_err();
+    parse_claims(claim(0, Some(MOST + 1))).unwrap_err();
+    parse_claims(vec![pb::Claim::default(); 1025]).unwrap_err();
     buckets(&[0; 1025]).unwrap_err();
     for text in ["", "c-0", "#1", "c-0#", "c-0#x", "c-0#01", "a#b#1"] {
-        holder(text).unwrap_err();
+        parse_holder(text).unwrap_err();
     }
-    ingestor(String::new()).unwrap_err();
-    ingestor("x".repeat(257)).unwrap_err();
-    assert!(ingestor("x".repeat(256)).is_ok());
-    limit(0, 1).unwrap_err();
-    let most = limit(u32::MAX, u64::MAX).unwrap();
+    parse_ingestor_uid(String::new()).unwrap_err();
+    parse_ingestor_uid("x".repeat(257)).unwrap_err();
+    assert!(parse_ingestor_uid("x".repeat(256)).is_ok());
+    parse_fetch_limit(0, 1).unwrap_err();
+    let most = parse_fetch_limit(u32::MAX, u64::MAX).unwrap();
     assert_eq!(
         (most.records.get(), most.bytes),
         (FETCH_RECORDS, FETCH_BYTES)
@@ -258,7 +258,7 @@ fn malformed_values_are_refused() {
     assert!(ended(end(pb::End::Observed, u64::from(u32::MAX))).is_ok());
     ended(end(pb::End::Observed, 1 << 32)).unwrap_err();
     ended(end(pb::End::Unspecified, 1)).unwrap_err();
-    error(None).unwrap_err();
+    parse_error(None).unwrap_err();
     assert_eq!(from_error(SubscriptionError::Closing), None);
     let both = pb::Facts {
         secret_missing: Some("a".to_owned()),
@@ -286,5 +286,5 @@ fn many_dead_letters_fit_one_message() {
     assert_eq!(message.letters.len(), 4_096, "each is there");
     let mut letters = message.letters.iter();
     assert!(letters.all(|letter| letter.message.starts_with('ä')));
-    assert!(message.encoded_len() < super::super::MESSAGE / 2);
+    assert!(message.encoded_len() < super::super::MAX_REQUEST_BYTES / 2);
 }

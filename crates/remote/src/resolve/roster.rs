@@ -47,7 +47,7 @@ impl ResolvedAddresses {
 
 /// Instruction to begin or to stop reading a gateway's journal, because it can be reached now or not any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum RouteChange {
     /// Begin to read the journal through this address.
     Attach(LogId, SocketAddr),
     /// Stop reading the journal.
@@ -56,7 +56,7 @@ pub(super) enum Step {
 
 /// For each gateway's journal: the address through which the core reads it, and others that lead to it, too.
 #[derive(Debug, Default)]
-pub(super) struct Roster {
+pub(super) struct JournalRoutes {
     logs: BTreeMap<LogId, JournalAddresses>,
 }
 
@@ -66,10 +66,10 @@ struct JournalAddresses {
     spare: BTreeSet<SocketAddr>,
 }
 
-impl Roster {
+impl JournalRoutes {
     /// Records that the journal `log` can be reached at `address`. Returns the instruction to read it there, or
     /// `None` if the core already reads it through another address.
-    pub(super) fn add_address(&mut self, address: SocketAddr, log: LogId) -> Option<Step> {
+    pub(super) fn add_address(&mut self, address: SocketAddr, log: LogId) -> Option<RouteChange> {
         if let Some(addresses) = self.logs.get_mut(&log) {
             if addresses.attached != address {
                 addresses.spare.insert(address);
@@ -81,24 +81,24 @@ impl Roster {
             spare: BTreeSet::new(),
         };
         self.logs.insert(log, addresses);
-        Some(Step::Attach(log, address))
+        Some(RouteChange::Attach(log, address))
     }
 
     /// Records that an address does not lead to its journal any more. Returns the instructions to stop reading
     /// there, and to continue at another address of the journal if it has one.
-    pub(super) fn remove_address(&mut self, address: SocketAddr) -> Vec<Step> {
+    pub(super) fn remove_address(&mut self, address: SocketAddr) -> Vec<RouteChange> {
         let mut steps = Vec::new();
         self.logs.retain(|log, addresses| {
             addresses.spare.remove(&address);
             if addresses.attached != address {
                 return true;
             }
-            steps.push(Step::Detach(*log));
+            steps.push(RouteChange::Detach(*log));
             let Some(next) = addresses.spare.pop_first() else {
                 return false;
             };
             addresses.attached = next;
-            steps.push(Step::Attach(*log, next));
+            steps.push(RouteChange::Attach(*log, next));
             true
         });
         steps
@@ -109,7 +109,7 @@ impl Roster {
     pub(super) fn prefer_reachable(
         &mut self,
         is_reachable: impl Fn(SocketAddr) -> bool,
-    ) -> Vec<Step> {
+    ) -> Vec<RouteChange> {
         let mut steps = Vec::new();
         for (log, addresses) in &mut self.logs {
             if is_reachable(addresses.attached) {
@@ -122,7 +122,10 @@ impl Roster {
             addresses.spare.remove(&reachable);
             addresses.spare.insert(addresses.attached);
             addresses.attached = reachable;
-            steps.extend([Step::Detach(*log), Step::Attach(*log, reachable)]);
+            steps.extend([
+                RouteChange::Detach(*log),
+                RouteChange::Attach(*log, reachable),
+            ]);
         }
         steps
     }
@@ -152,33 +155,33 @@ mod tests {
 
     #[test]
     fn journal_is_attached_once() {
-        let mut roster = Roster::default();
+        let mut roster = JournalRoutes::default();
         let (one, two) = (LogId(1), LogId(2));
-        let attach = |log, n| Some(Step::Attach(log, at(n)));
+        let attach = |log, n| Some(RouteChange::Attach(log, at(n)));
         assert_eq!(roster.add_address(at(1), one), attach(one, 1));
         assert_eq!(roster.add_address(at(1), one), None, "again");
         assert_eq!(roster.add_address(at(2), one), None, "an alias");
         assert_eq!(roster.add_address(at(3), two), attach(two, 3));
-        let over = [Step::Detach(one), Step::Attach(one, at(2))];
+        let over = [RouteChange::Detach(one), RouteChange::Attach(one, at(2))];
         assert_eq!(roster.remove_address(at(1)), over);
         assert_eq!(roster.remove_address(at(1)), []);
-        assert_eq!(roster.remove_address(at(2)), [Step::Detach(one)]);
+        assert_eq!(roster.remove_address(at(2)), [RouteChange::Detach(one)]);
         assert_eq!(roster.add_address(at(2), one), attach(one, 2));
     }
 
     #[test]
     fn reachable_address_is_preferred() {
-        let mut roster = Roster::default();
+        let mut roster = JournalRoutes::default();
         let log = LogId(1);
         roster.add_address(at(1), log);
         assert_eq!(roster.prefer_reachable(|_| false), []);
         roster.add_address(at(2), log);
         assert_eq!(roster.prefer_reachable(|_| false), [], "none is better");
         assert_eq!(roster.prefer_reachable(|_| true), [], "it answers");
-        let over = [Step::Detach(log), Step::Attach(log, at(2))];
+        let over = [RouteChange::Detach(log), RouteChange::Attach(log, at(2))];
         assert_eq!(roster.prefer_reachable(|address| address == at(2)), over);
         assert_eq!(roster.prefer_reachable(|address| address == at(2)), []);
-        let back = [Step::Detach(log), Step::Attach(log, at(1))];
+        let back = [RouteChange::Detach(log), RouteChange::Attach(log, at(1))];
         assert_eq!(roster.remove_address(at(2)), back);
     }
 }

@@ -32,11 +32,11 @@ pub(super) async fn run(
     peer: &PeerIdentity,
     mut messages: Streaming<pb::AppendRequest>,
 ) -> Result<pb::AppendResponse, Status> {
-    let malformed = |error| shared.malformed(peer, error);
-    let Some(What::Batch(head)) = next_message(&mut messages).await? else {
+    let malformed = |error| shared.reject_malformed(peer, error);
+    let Some(What::Batch(header)) = next_message(&mut messages).await? else {
         return Err(malformed(Malformed("a batch begins with `batch`")));
     };
-    let batch = codec::batch(head).map_err(malformed)?;
+    let batch = codec::batch(header).map_err(malformed)?;
     shared.check_holder(peer, &batch.holder)?;
     // The semaphore is never closed.
     let _permit = shared.batch_permits.acquire().await.ok();
@@ -53,7 +53,7 @@ pub(super) async fn run(
                         return Err(malformed(PART_MISSING));
                     }
                     incoming = Some(Incoming::new(event).map_err(malformed)?);
-                    events.extend(take_if_whole(&mut incoming));
+                    events.extend(take_if_complete(&mut incoming));
                 }
             }
             What::Part(part) => {
@@ -61,14 +61,14 @@ pub(super) async fn run(
                     return Err(malformed(Malformed("a part of nothing")));
                 };
                 event.add(&part).map_err(malformed)?;
-                events.extend(take_if_whole(&mut incoming));
+                events.extend(take_if_complete(&mut incoming));
             }
         }
         match append(shared, &batch, events).await {
-            Ok(added) => {
-                counts.accepted += added.accepted;
-                counts.known += added.known;
-                counts.too_large += added.too_large;
+            Ok(new_counts) => {
+                counts.accepted += new_counts.accepted;
+                counts.known += new_counts.known;
+                counts.too_large += new_counts.too_large;
             }
             refused => return to_response(refused),
         }
@@ -80,7 +80,7 @@ pub(super) async fn run(
 }
 
 /// Removes and returns the event that is being received, if all of its body has come.
-fn take_if_whole(incoming: &mut Option<Incoming>) -> Option<Sourced> {
+fn take_if_complete(incoming: &mut Option<Incoming>) -> Option<Sourced> {
     let whole = incoming.take_if(|event| event.is_whole());
     whole.map(Incoming::into_event)
 }
@@ -100,18 +100,18 @@ async fn append(
     events: Vec<Sourced>,
 ) -> Result<BatchCounts, NotTaken> {
     let bucket = Bucket::of(&batch.ingestor);
-    let owner = shared.map.bucket(bucket);
-    if let Some(fenced) = view::refusal(owner, &batch.holder, bucket, batch.epoch) {
+    let owner = shared.shard_map.bucket(bucket);
+    if let Some(fenced) = view::fenced_by_shard_map(owner, &batch.holder, bucket, batch.epoch) {
         return Err(fenced.into());
     }
-    let checked = shared.limit.check(&batch.ingestor);
+    let checked = shared.source_limit.check(&batch.ingestor);
     checked.map_err(NotTaken::Full)?;
-    let piece = Batch {
+    let partial_batch = Batch {
         events,
         ..batch.clone()
     };
-    let counts = shared.source.append(piece).await?;
-    shared.limit.spend(&batch.ingestor, counts.accepted);
+    let counts = shared.journal.append(partial_batch).await?;
+    shared.source_limit.spend(&batch.ingestor, counts.accepted);
     Ok(counts)
 }
 

@@ -63,7 +63,7 @@ struct Session<'a> {
     subscription: Arc<dyn Subscription>,
     /// Buckets that the core believes it owns, with their epochs. The lock is kept while the core is told of a
     /// change, so that it learns of all changes in their order.
-    held: Mutex<BTreeMap<Bucket, Epoch>>,
+    held_buckets: Mutex<BTreeMap<Bucket, Epoch>>,
     fetch_permits: Semaphore,
 }
 
@@ -74,31 +74,36 @@ pub(super) async fn run(
     mut requests: Streaming<pb::Ask>,
     outbox: &Outbox<pb::Tell>,
 ) -> Result<(), Status> {
-    let opening = tokio::time::timeout(OPEN_TIMEOUT, requests.message()).await;
-    let first = opening.map_err(|_elapsed| Status::deadline_exceeded("nothing was asked"))??;
+    let received = tokio::time::timeout(OPEN_TIMEOUT, requests.message()).await;
+    let first = received.map_err(|_elapsed| Status::deadline_exceeded("nothing was asked"))??;
     let Some(CoreMessage::Open(open)) = first.and_then(|ask| ask.what) else {
-        return Err(shared.malformed(peer, Malformed("a subscription begins with `open`")));
+        return Err(shared.reject_malformed(peer, Malformed("a subscription begins with `open`")));
     };
-    let holder = codec::holder(&open.holder).map_err(|error| shared.malformed(peer, error))?;
+    let holder =
+        codec::parse_holder(&open.holder).map_err(|error| shared.reject_malformed(peer, error))?;
     shared.check_holder(peer, &holder)?;
     let pod = holder.0.split('#').next().unwrap_or_default().to_owned();
-    let Some((slot, replaced)) = shared.sessions.admit(&pod) else {
+    let Some((slot, evicted_oldest)) = shared.sessions.admit(&pod) else {
         let why = "too many subscriptions stand";
-        shared.metrics.refuse(peer, RefusalReason::Sessions, why);
+        shared
+            .metrics
+            .count_refusal(peer, RefusalReason::Sessions, why);
         return Err(Status::resource_exhausted(why));
     };
-    if replaced {
+    if evicted_oldest {
         let why = "its oldest subscription ended for a new one";
-        shared.metrics.refuse(peer, RefusalReason::Sessions, why);
+        shared
+            .metrics
+            .count_refusal(peer, RefusalReason::Sessions, why);
     }
-    let subscription = shared.source.open(holder.clone()).await;
+    let subscription = shared.journal.open(holder.clone()).await;
     let session = Session {
         shared,
         peer,
         outbox,
         holder,
         subscription: subscription.map_err(|error| to_status(&error))?,
-        held: Mutex::default(),
+        held_buckets: Mutex::default(),
         fetch_permits: Semaphore::new(MAX_FETCHES),
     };
     let log = session.subscription.log().0;
@@ -113,7 +118,9 @@ pub(super) async fn run(
         && status.code() == tonic::Code::DeadlineExceeded
     {
         let why = status.message();
-        shared.metrics.refuse(peer, RefusalReason::Stalled, why);
+        shared
+            .metrics
+            .count_refusal(peer, RefusalReason::Stalled, why);
     }
     result
 }
@@ -126,7 +133,7 @@ impl Session<'_> {
             result = self.receive_requests(requests, bucket_requests) => result,
             result = self.apply_bucket_requests(receiver) => result,
             result = self.report_ready() => result,
-            result = self.follow_map() => result,
+            result = self.watch_shard_map() => result,
         }
     }
 
@@ -134,8 +141,8 @@ impl Session<'_> {
         self.outbox.send(pb::Tell { what: Some(what) }).await
     }
 
-    fn malformed(&self, error: Malformed) -> Status {
-        self.shared.malformed(self.peer, error)
+    fn reject_malformed(&self, error: Malformed) -> Status {
+        self.shared.reject_malformed(self.peer, error)
     }
 
     /// Receives requests from the core. Takes no more while `MAX_CALLS` of them are in progress.
@@ -158,10 +165,10 @@ impl Session<'_> {
                 return Ok(());
             };
             let request = request.what.ok_or(Malformed("nothing is asked"));
-            match request.map_err(|error| self.malformed(error))? {
+            match request.map_err(|error| self.reject_malformed(error))? {
                 CoreMessage::Claim(claim) => {
-                    let claims = codec::claims(claim.claims);
-                    let claims = claims.map_err(|error| self.malformed(error))?;
+                    let claims = codec::parse_claims(claim.claims);
+                    let claims = claims.map_err(|error| self.reject_malformed(error))?;
                     let call = claim.call;
                     let claim = BucketRequest::Claim { call, claims };
                     // This waits only if `MAX_CALLS` requests are queued behind a slow claim.
@@ -169,11 +176,11 @@ impl Session<'_> {
                 }
                 CoreMessage::Release(release) => {
                     let buckets = codec::buckets(&release.buckets);
-                    let buckets = buckets.map_err(|error| self.malformed(error))?;
+                    let buckets = buckets.map_err(|error| self.reject_malformed(error))?;
                     drop(bucket_requests.send(BucketRequest::Release(buckets)).await);
                 }
                 CoreMessage::Open(_) => {
-                    return Err(self.malformed(Malformed("a subscription is opened once")));
+                    return Err(self.reject_malformed(Malformed("a subscription is opened once")));
                 }
                 CoreMessage::Fetch(fetch) => calls.push(self.fetch(fetch).boxed()),
                 CoreMessage::Commit(commit) => calls.push(self.commit(commit).boxed()),
@@ -194,7 +201,7 @@ impl Session<'_> {
             match request {
                 BucketRequest::Claim { call, claims } => self.claim(call, claims).await?,
                 BucketRequest::Release(buckets) => {
-                    let mut held = self.held.lock().await;
+                    let mut held = self.held_buckets.lock().await;
                     self.subscription.release(&buckets);
                     for bucket in buckets {
                         held.remove(&bucket);
@@ -216,10 +223,10 @@ impl Session<'_> {
                 None => allowed.push(claim),
             }
         }
-        let mut pending = allowed.clone();
+        let mut to_claim = allowed.clone();
         for _ in 0..CLAIM_ATTEMPTS {
-            match self.subscription.claim(pending).await {
-                Ok(more) => refused.extend(more),
+            match self.subscription.claim(to_claim).await {
+                Ok(newly_refused) => refused.extend(newly_refused),
                 Err(error) => return self.answer(call, Err(error)).await,
             }
             // Claim a bucket again if another core took it right after the grant. The refusal then names the new owner.
@@ -227,12 +234,12 @@ impl Session<'_> {
                 self.subscription.epoch(claim.bucket).is_none()
                     && refused.iter().all(|fenced| fenced.bucket != claim.bucket)
             };
-            pending = allowed.iter().copied().filter(is_lost).collect();
-            if pending.is_empty() {
+            to_claim = allowed.iter().copied().filter(is_lost).collect();
+            if to_claim.is_empty() {
                 break;
             }
         }
-        let mut held = self.held.lock().await;
+        let mut held = self.held_buckets.lock().await;
         let mut granted = Vec::new();
         for claim in allowed {
             let Some(epoch) = self.subscription.epoch(claim.bucket) else {
@@ -265,13 +272,13 @@ impl Session<'_> {
         fenced: &Fenced,
         revoked_epoch: Option<Epoch>,
     ) -> Result<(), Status> {
-        let mut held = self.held.lock().await;
-        let is_stale = match (held.get(&fenced.bucket), revoked_epoch) {
+        let mut held = self.held_buckets.lock().await;
+        let holds_lost_claim = match (held.get(&fenced.bucket), revoked_epoch) {
             (None, _) => false,
             (Some(held), Some(revoked_epoch)) => *held == revoked_epoch,
             (Some(held), None) => *held < fenced.epoch,
         };
-        if !is_stale {
+        if !holds_lost_claim {
             return Ok(());
         }
         if revoked_epoch.is_some() {
@@ -284,24 +291,24 @@ impl Session<'_> {
 
     /// Returns the bucket's owner, and counts a refusal, if the `ShardMap` has replaced this core's claim at `epoch`.
     fn fenced_by_map(&self, bucket: Bucket, epoch: Epoch) -> Option<Fenced> {
-        let owner = self.shared.map.bucket(bucket);
-        let fenced = view::refusal(owner, &self.holder, bucket, epoch)?;
+        let owner = self.shared.shard_map.bucket(bucket);
+        let fenced = view::fenced_by_shard_map(owner, &self.holder, bucket, epoch)?;
         let why = "the ShardMap names another for a bucket";
         self.shared
             .metrics
-            .refuse(self.peer, RefusalReason::Map, why);
+            .count_refusal(self.peer, RefusalReason::Map, why);
         Some(fenced)
     }
 
     /// Takes buckets from the core whenever a newer `ShardMap` assigns them to another one.
-    async fn follow_map(&self) -> Result<(), Status> {
-        let mut map_changes = self.shared.map.changes();
+    async fn watch_shard_map(&self) -> Result<(), Status> {
+        let mut map_changes = self.shared.shard_map.changes();
         loop {
             if map_changes.changed().await.is_err() {
                 // No more maps will come. The epochs stored in the journal still fence replaced cores.
                 std::future::pending::<()>().await;
             }
-            let held = self.held.lock().await.clone();
+            let held = self.held_buckets.lock().await.clone();
             for (bucket, epoch) in held {
                 if let Some(fenced) = self.fenced_by_map(bucket, epoch) {
                     self.report_lost(&fenced, Some(epoch)).await?;
@@ -336,8 +343,8 @@ impl Session<'_> {
         let message = match answer {
             Ok(message) => message,
             Err(error) => {
-                let closing = to_status(&error);
-                let why = Some(codec::from_error(error).ok_or(closing)?);
+                let closing_status = to_status(&error);
+                let why = Some(codec::from_error(error).ok_or(closing_status)?);
                 GatewayMessage::Failed(pb::Failed { call, why })
             }
         };
@@ -349,12 +356,12 @@ impl Session<'_> {
         let call = fetch.call;
         let parse = || {
             Ok((
-                codec::ingestor(fetch.ingestor)?,
-                codec::after(fetch.after)?,
-                codec::limit(fetch.records, fetch.bytes)?,
+                codec::parse_ingestor_uid(fetch.ingestor)?,
+                codec::parse_after(fetch.after)?,
+                codec::parse_fetch_limit(fetch.records, fetch.bytes)?,
             ))
         };
-        let (ingestor, after, limit) = parse().map_err(|error| self.malformed(error))?;
+        let (ingestor, after, limit) = parse().map_err(|error| self.reject_malformed(error))?;
         // The semaphore is never closed. The permit is kept until all records are handed over.
         let _permit = self.fetch_permits.acquire().await.ok();
         match self.subscription.fetch(&ingestor, after, limit).await {
@@ -373,12 +380,12 @@ impl Session<'_> {
     /// Stores the outcomes of events that a core has processed, and answers the call.
     async fn commit(&self, commit: pb::Commit) -> Result<(), Status> {
         let call = commit.call;
-        let ends = commit.ends.into_iter().map(codec::ended);
-        let ends: Result<Vec<_>, Malformed> = ends.collect();
-        let ends = ends.map_err(|error| self.malformed(error))?;
-        let ingestor = codec::ingestor(commit.ingestor);
-        let ingestor = ingestor.map_err(|error| self.malformed(error))?;
-        let result = self.subscription.commit(&ingestor, ends).await;
+        let outcomes = commit.ends.into_iter().map(codec::ended);
+        let outcomes: Result<Vec<_>, Malformed> = outcomes.collect();
+        let outcomes = outcomes.map_err(|error| self.reject_malformed(error))?;
+        let ingestor = codec::parse_ingestor_uid(commit.ingestor);
+        let ingestor = ingestor.map_err(|error| self.reject_malformed(error))?;
+        let result = self.subscription.commit(&ingestor, outcomes).await;
         let committed = GatewayMessage::Committed(pb::Committed { call });
         self.answer(call, result.map(|()| committed)).await
     }
@@ -386,7 +393,8 @@ impl Session<'_> {
     /// Answers a core's request for the text of the decision spec with a given digest.
     async fn spec(&self, request: pb::GetSpec) -> Result<(), Status> {
         let call = request.call;
-        let digest = codec::digest(&request.digest).map_err(|error| self.malformed(error))?;
+        let digest =
+            codec::parse_digest(&request.digest).map_err(|error| self.reject_malformed(error))?;
         let text = self.subscription.spec(digest).await;
         let answer = text.and_then(|text| {
             if text.as_ref().is_some_and(|text| text.len() > MAX_SPEC) {
@@ -402,8 +410,8 @@ impl Session<'_> {
     /// Answers a core's question when the oldest unfinished event of an Ingestor was accepted.
     async fn oldest(&self, request: pb::GetOldest) -> Result<(), Status> {
         let call = request.call;
-        let ingestor = codec::ingestor(request.ingestor);
-        let ingestor = ingestor.map_err(|error| self.malformed(error))?;
+        let ingestor = codec::parse_ingestor_uid(request.ingestor);
+        let ingestor = ingestor.map_err(|error| self.reject_malformed(error))?;
         let answer = self.subscription.oldest(&ingestor).await.map(|oldest| {
             let accepted_at = oldest.map(|at| at.0);
             GatewayMessage::Oldest(pb::Oldest { call, accepted_at })

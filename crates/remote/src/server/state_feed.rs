@@ -18,12 +18,12 @@ const UPDATE_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub(super) struct StateFeed {
     source: Arc<dyn Source>,
-    latest: Mutex<Latest>,
+    cache: Mutex<CachedStates>,
 }
 
 /// Event counts and states of all Ingestors, as the gateway's journal last gave them.
 #[derive(Debug, Default)]
-struct Latest {
+struct CachedStates {
     /// Time after which the journal is asked for newer values. `None`: it was never asked.
     fresh_until: Option<tokio::time::Instant>,
     cursor: NewsCursor,
@@ -42,7 +42,7 @@ impl StateFeed {
     pub(super) fn new(source: Arc<dyn Source>) -> Self {
         Self {
             source,
-            latest: Mutex::default(),
+            cache: Mutex::default(),
         }
     }
 
@@ -86,15 +86,15 @@ impl StateFeed {
         now: tokio::time::Instant,
         watcher: &mut Watcher,
     ) -> Vec<pb::Standing> {
-        let mut latest = self.latest.lock();
-        if latest.fresh_until.is_none_or(|fresh| fresh <= now) {
-            latest.refresh(&*self.source);
+        let mut cache = self.cache.lock();
+        if cache.fresh_until.is_none_or(|fresh| fresh <= now) {
+            cache.refresh(&*self.source);
             // Other watchers reuse this snapshot for half an interval.
-            latest.fresh_until = Some(now + UPDATE_INTERVAL / 2);
+            cache.fresh_until = Some(now + UPDATE_INTERVAL / 2);
         }
-        let Latest { tallies, facts, .. } = &mut *latest;
-        let (tallies, without_tally) = tallies.unsent(&mut watcher.tallies);
-        let (facts, without_facts) = facts.unsent(&mut watcher.facts);
+        let CachedStates { tallies, facts, .. } = &mut *cache;
+        let (tallies, removed_tallies) = tallies.unsent(&mut watcher.tallies);
+        let (facts, removed_facts) = facts.unsent(&mut watcher.facts);
         let mut changed: HashMap<&IngestorUid, pb::Ingestor> = HashMap::new();
         for (uid, tally) in tallies {
             message_for(&mut changed, uid).tally = Some(codec::from_tally(tally));
@@ -102,17 +102,17 @@ impl StateFeed {
         for (uid, facts) in facts {
             message_for(&mut changed, uid).facts = Some(codec::from_facts(facts));
         }
-        to_messages(changed.into_values(), without_tally, without_facts)
+        to_messages(changed.into_values(), removed_tallies, removed_facts)
     }
 }
 
-impl Latest {
+impl CachedStates {
     /// Reads the event counts and states that changed since the last call. `heard` is the next cursor.
     fn refresh(&mut self, source: &dyn Source) {
-        let news = source.news(self.cursor);
-        self.cursor = news.heard;
-        self.tallies.update(news.tallies, || source.tallies());
-        self.facts.update(news.facts, || source.all_facts());
+        let changes = source.news(self.cursor);
+        self.cursor = changes.heard;
+        self.tallies.update(changes.tallies, || source.tallies());
+        self.facts.update(changes.facts, || source.all_facts());
     }
 }
 
@@ -128,13 +128,13 @@ fn to_messages(
         ..pb::Standing::default()
     });
     let without_tally = split::split_uids(without_tally);
-    let without_tally = without_tally.into_iter().map(|names| pb::Standing {
-        without_tally: names,
+    let without_tally = without_tally.into_iter().map(|uids| pb::Standing {
+        without_tally: uids,
         ..pb::Standing::default()
     });
     let without_facts = split::split_uids(without_facts);
-    let without_facts = without_facts.into_iter().map(|names| pb::Standing {
-        without_facts: names,
+    let without_facts = without_facts.into_iter().map(|uids| pb::Standing {
+        without_facts: uids,
         ..pb::Standing::default()
     });
     changed.chain(without_tally).chain(without_facts).collect()

@@ -57,8 +57,8 @@ fn vectors_get_the_same_verdict() {
                 Source::Public,
             ),
         };
-        let judge = Judge::new(rules, &keys.unwrap());
-        let verdict = token(case).map(|token| judge.judge(&token, case["now"].as_i64().unwrap()));
+        let judge = TokenVerifier::new(rules, &keys.unwrap());
+        let verdict = token(case).map(|token| judge.verify(&token, case["now"].as_i64().unwrap()));
         let reason = case["reason"].as_str();
         match (case["expect"].as_str().unwrap(), verdict) {
             ("accept", Some(Ok(_))) => {}
@@ -133,7 +133,7 @@ fn claims_and_type_are_required() {
             &json!({ "alg": "ES256", "kid": "k", "typ": typ }),
             &claims(&more),
         );
-        Judge::new(rules, &[issuer.key()]).judge(&token, NOW)
+        TokenVerifier::new(rules, &[issuer.key()]).verify(&token, NOW)
     };
     let claim = |name: &str, value: &str| {
         let (name, value) = (name.to_owned(), value.to_owned());
@@ -203,7 +203,7 @@ fn claims_and_type_are_required() {
 #[test]
 fn cached_token_still_expires() {
     let issuer = Issuer::new();
-    let judge = Judge::new(rules(), &[issuer.key()]);
+    let judge = TokenVerifier::new(rules(), &[issuer.key()]);
     let token = issuer.sign(&json!({ "alg": "ES256" }), &claims(&json!({ "nbf": NOW })));
     for (at, expected) in [
         (NOW, Ok(())),
@@ -213,7 +213,7 @@ fn cached_token_still_expires() {
         (NOW - 121, Err(TokenError::NotYetValid)),
     ] {
         assert_eq!(
-            judge.judge(&token, at).map(|_| ()),
+            judge.verify(&token, at).map(|_| ()),
             expected,
             "{}",
             at - NOW
@@ -223,7 +223,7 @@ fn cached_token_still_expires() {
     let last = forged.len() - 10;
     forged[last] = if forged[last] == b'A' { b'B' } else { b'A' };
     let forged = String::from_utf8(forged).unwrap();
-    assert_eq!(judge.judge(&forged, NOW), Err(TokenError::BadSignature));
+    assert_eq!(judge.verify(&forged, NOW), Err(TokenError::BadSignature));
 }
 
 #[test]
@@ -243,9 +243,9 @@ fn key_without_algorithm_takes_first_fitting() {
 proptest! {
     #[test]
     fn arbitrary_text_is_no_token(text in "[a-zA-Z0-9_.-]{0,200}", header in "\\PC{0,40}") {
-        let judge = Judge::new(rules(), &[Issuer::new().key()]);
-        prop_assert!(judge.judge(&text, NOW).is_err());
+        let judge = TokenVerifier::new(rules(), &[Issuer::new().key()]);
+        prop_assert!(judge.verify(&text, NOW).is_err());
         let dressed = format!("{}.{text}.", URL_SAFE_NO_PAD.encode(header));
-        prop_assert!(judge.judge(&dressed, NOW).is_err());
+        prop_assert!(judge.verify(&dressed, NOW).is_err());
     }
 }

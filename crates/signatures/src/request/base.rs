@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use http::HeaderMap;
 
 use super::Request;
-use crate::fields::{self, Bare, Item, Member};
+use crate::fields::{self, BareItem, Item, Member};
 
 /// Headers whose value is a dictionary, such as `a=1, b=2`: those of the RFCs for signatures and digests, and of
 /// RFC 9218. If a signature covers a header with the parameter `sf`, the value is written in a normal form before
@@ -25,9 +25,9 @@ const DICTIONARIES: [&str; 7] = [
 const KEY: &str = "key";
 
 /// Names of the request's components that a signature covers, such as `@method`, each once.
-pub(super) struct Covered<'a>(Vec<&'a str>);
+pub(super) struct CoveredComponents<'a>(Vec<&'a str>);
 
-impl<'a> Covered<'a> {
+impl<'a> CoveredComponents<'a> {
     /// Collects the names of the request's components that a signature covers, such as `@method`. Returns `None` if
     /// a component occurs twice, or if an item of the list isn't a name.
     pub(super) fn from_items(items: &'a [Item]) -> Option<Self> {
@@ -40,7 +40,7 @@ impl<'a> Covered<'a> {
         }
         let mut names = Vec::with_capacity(items.len());
         for item in items {
-            let Bare::Text(name) = &item.value else {
+            let BareItem::Text(name) = &item.value else {
                 return None;
             };
             // A component with a parameter such as `key` (one member) or `bs` (raw bytes) doesn't count as covering its
@@ -63,13 +63,13 @@ impl<'a> Covered<'a> {
         let has = |name| self.has(name);
         let has_target = has("@target-uri") || has("@request-target");
         let no_query = !target.contains('?');
-        let path = has_target || has("@path");
-        let query = has_target || has("@query") || no_query;
+        let covers_path = has_target || has("@path");
+        let covers_query = has_target || has("@query") || no_query;
         match name {
-            "@target-uri" => has(name) || (has("@authority") && path && query),
-            "@request-target" => path && query,
-            "@path" => path,
-            "@query" => query,
+            "@target-uri" => has(name) || (has("@authority") && covers_path && covers_query),
+            "@request-target" => covers_path && covers_query,
+            "@path" => covers_path,
+            "@query" => covers_query,
             "@authority" | "@scheme" => has(name) || has("@target-uri"),
             _ => has(name),
         }
@@ -78,8 +78,8 @@ impl<'a> Covered<'a> {
 
 /// Returns the value of a request's component for the signed text, such as `POST` for `@method`. `None`: it is
 /// missing, or isn't a component of requests.
-pub(super) fn component(request: &Request<'_>, item: &Item) -> Option<String> {
-    let Bare::Text(name) = &item.value else {
+pub(super) fn component_value(request: &Request<'_>, item: &Item) -> Option<String> {
+    let BareItem::Text(name) = &item.value else {
         return None;
     };
     if name.starts_with('@') {
@@ -95,7 +95,7 @@ fn derived_component(request: &Request<'_>, name: &str, item: &Item) -> Option<S
         None => (request.target, None),
     };
     if name == "@query-param" {
-        let [(parameter, Bare::Text(wanted))] = item.parameters.as_slice() else {
+        let [(parameter, BareItem::Text(wanted))] = item.parameters.as_slice() else {
             return None;
         };
         return (parameter == "name").then(|| query_param(query?, wanted))?;
@@ -104,7 +104,7 @@ fn derived_component(request: &Request<'_>, name: &str, item: &Item) -> Option<S
         return None;
     }
     let scheme = request.scheme.to_ascii_lowercase();
-    let authority = authority(&scheme, request.authority);
+    let authority = normalize_authority(&scheme, request.authority);
     let target = if path.is_empty() { "/" } else { path };
     Some(match name {
         "@method" => request.method.to_owned(),
@@ -119,7 +119,7 @@ fn derived_component(request: &Request<'_>, name: &str, item: &Item) -> Option<S
 }
 
 /// Returns the request's host and port as they are signed: in lower case, without the scheme's default port.
-fn authority(scheme: &str, authority: &str) -> String {
+fn normalize_authority(scheme: &str, authority: &str) -> String {
     let port = if scheme == "https" { ":443" } else { ":80" };
     let text = authority.to_ascii_lowercase();
     let short = text.strip_suffix(port).map(str::to_owned);
@@ -190,19 +190,20 @@ fn header_component(headers: &HeaderMap, name: &str, item: &Item) -> Option<Stri
         return None;
     }
     let values = headers.get_all(name).iter();
-    let has = |name: &str| {
+    let has_param = |name: &str| {
         item.parameters
             .iter()
             .any(|(parameter, _)| parameter == name)
     };
     // `tr` selects a trailer, and trailers aren't read. `req` is only valid in the signature of a response.
-    if has("tr") || has("req") {
+    if has_param("tr") || has_param("req") {
         return None;
     }
-    if has("bs") {
+    if has_param("bs") {
         let encoded =
-            values.map(|value| Bare::Bytes(value.as_bytes().trim_ascii().to_vec()).to_string());
-        return (!has("sf") && !has(KEY)).then(|| encoded.collect::<Vec<_>>().join(", "));
+            values.map(|value| BareItem::Bytes(value.as_bytes().trim_ascii().to_vec()).to_string());
+        return (!has_param("sf") && !has_param(KEY))
+            .then(|| encoded.collect::<Vec<_>>().join(", "));
     }
     let mut lines = Vec::new();
     for value in values {
@@ -218,7 +219,7 @@ fn header_component(headers: &HeaderMap, name: &str, item: &Item) -> Option<Stri
         .iter()
         .find(|(parameter, _)| parameter == KEY);
     if let Some((_, key)) = key {
-        let Bare::Text(key) = key else {
+        let BareItem::Text(key) = key else {
             return None;
         };
         let members = fields::parse_dictionary(&text)?;
@@ -228,7 +229,7 @@ fn header_component(headers: &HeaderMap, name: &str, item: &Item) -> Option<Stri
             .1;
         return Some(member.to_string());
     }
-    if !has("sf") {
+    if !has_param("sf") {
         return Some(text);
     }
     if DICTIONARIES.contains(&name) {

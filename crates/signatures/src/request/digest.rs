@@ -4,7 +4,7 @@ use aws_lc_rs::digest::{SHA256, SHA512, digest};
 use http::HeaderMap;
 
 use super::CONTENT_DIGEST;
-use crate::fields::{Bare, Item, Member, parse_dictionary};
+use crate::fields::{BareItem, Item, Member, parse_dictionary};
 
 /// Returns whether the request's `Content-Digest` matches the body. It must have at least one digest by a strong
 /// algorithm, and all of these must match.
@@ -22,7 +22,7 @@ pub(super) fn matches_body(headers: &HeaderMap, body: &[u8]) -> bool {
             _ => continue,
         };
         let Member::Item(Item {
-            value: Bare::Bytes(claimed),
+            value: BareItem::Bytes(claimed),
             ..
         }) = member
         else {
@@ -40,5 +40,5 @@ pub(super) fn matches_body(headers: &HeaderMap, body: &[u8]) -> bool {
 #[must_use]
 pub fn content_digest(body: &[u8]) -> String {
     let digest = digest(&SHA256, body).as_ref().to_vec();
-    format!("sha-256={}", Bare::Bytes(digest))
+    format!("sha-256={}", BareItem::Bytes(digest))
 }

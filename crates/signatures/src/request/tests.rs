@@ -79,8 +79,8 @@ fn vectors_get_the_same_verdict() {
             headers: &headers(&pairs),
             body: &body,
         };
-        let judge = Judge::new(rules(&required), &keys(&case["keys"]));
-        let verdict = judge.judge(&request, case["now"].as_i64().unwrap());
+        let judge = RequestVerifier::new(rules(&required), &keys(&case["keys"]));
+        let verdict = judge.verify(&request, case["now"].as_i64().unwrap());
         match (case["expect"].as_str().unwrap(), verdict) {
             ("accept", Ok(signed)) => seen.push(signed.id),
             ("duplicate", Ok(signed)) => assert!(seen.contains(&signed.id), "{id}"),
@@ -108,10 +108,10 @@ fn request<'a>(target: &'a str, headers: &'a HeaderMap, body: &'a [u8]) -> Reque
 
 fn value_of(request: &Request<'_>, identifier: &str) -> Option<String> {
     let text = format!("a=({identifier})");
-    let Some((_, Member::Inner(items, _))) = parse_dictionary(&text).unwrap().pop() else {
+    let Some((_, Member::InnerList(items, _))) = parse_dictionary(&text).unwrap().pop() else {
         panic!("{identifier}");
     };
-    component(request, &items[0])
+    component_value(request, &items[0])
 }
 
 #[test]
@@ -241,7 +241,8 @@ fn equivalent_components_suffice() {
         ("/a", &["@method", "@target-uri"], false),
     ] {
         let (fields, keys, _) = signed(target, b"x", components, |_| {});
-        let verdict = Judge::new(wanted.clone(), &keys).judge(&request(target, &fields, b"x"), NOW);
+        let verdict = RequestVerifier::new(wanted.clone(), &keys)
+            .verify(&request(target, &fields, b"x"), NOW);
         let expected = if right {
             Ok("n-1".to_owned())
         } else {
@@ -263,8 +264,8 @@ fn duplicate_field_is_refused() {
             let value = fields[name].clone();
             fields.append(HeaderName::from_static(name), value);
         });
-        let verdict =
-            Judge::new(rules(&components), &keys).judge(&request("/a", &fields, b"x"), NOW);
+        let verdict = RequestVerifier::new(rules(&components), &keys)
+            .verify(&request("/a", &fields, b"x"), NOW);
         assert!(verdict.is_err(), "{name}");
     }
 }
@@ -279,24 +280,28 @@ fn tag_and_nonce_can_be_required() {
         ..rules(&components)
     };
     assert_eq!(
-        Judge::new(tagged, &keys).judge(&request, NOW),
+        RequestVerifier::new(tagged, &keys).verify(&request, NOW),
         Err(SignatureError::NotCovered)
     );
     let nonce = Rules {
         nonce: true,
         ..rules(&components)
     };
-    assert!(Judge::new(nonce, &keys).judge(&request, NOW).is_ok());
+    assert!(
+        RequestVerifier::new(nonce, &keys)
+            .verify(&request, NOW)
+            .is_ok()
+    );
 }
 
 proptest! {
     #[test]
     fn arbitrary_text_is_no_signature(input in "[ -~]{0,80}", signature in "[ -~]{0,80}") {
-        let judge = Judge::new(rules(&[]), &[Key::shared(&[7; 32], None).unwrap()]);
+        let judge = RequestVerifier::new(rules(&[]), &[Key::shared(&[7; 32], None).unwrap()]);
         let mut fields = headers(&[("content-digest", &content_digest(b"x"))]);
         for (name, value) in [(SIGNATURE_INPUT, input), (SIGNATURE, signature)] {
             fields.insert(name, HeaderValue::from_str(&value).unwrap());
         }
-        prop_assert!(judge.judge(&request("/a", &fields, b"x"), NOW).is_err());
+        prop_assert!(judge.verify(&request("/a", &fields, b"x"), NOW).is_err());
     }
 }

@@ -16,7 +16,7 @@ use tonic::{Code, Status, Streaming};
 use zen_fabric::journal::{
     Bucket, Epoch, FetchLimit, Fetched, Holder, Source as _,
     remote::{
-        MESSAGE,
+        MAX_REQUEST_BYTES,
         pb::{self, ask::What as Request, tell::What as Response},
     },
 };
@@ -142,7 +142,7 @@ async fn malformed_message_ends_its_stream() {
     assert_eq!(refused.unwrap_err().code(), Code::InvalidArgument);
     // A message that is too large is refused before it is read.
     let letter = pb::Letter {
-        message: "x".repeat(MESSAGE),
+        message: "x".repeat(MAX_REQUEST_BYTES),
         ..Default::default()
     };
     let large = Request::Commit(pb::Commit {

@@ -9,7 +9,7 @@ use std::{
 use tokio::sync::watch;
 use zen_fabric::journal::{
     Bucket, Epoch, Fenced, Holder, Source as _, SubscriptionError,
-    remote::view::{MapView, Named},
+    remote::view::{BucketOwner, MapView},
 };
 
 use super::world::{Fleet, Setup, append, claim, commit, is_unreachable, journal, local, uid};
@@ -19,13 +19,13 @@ use crate::common::{assert_matches, journal::fetch_limit, soon};
 /// from the API server.
 #[derive(Debug, Default)]
 struct FakeMap {
-    owners: Mutex<BTreeMap<Bucket, Named>>,
+    owners: Mutex<BTreeMap<Bucket, BucketOwner>>,
     changes: watch::Sender<u64>,
 }
 
 impl FakeMap {
     fn assign(&self, n: usize, version: u64, holder: &str, epoch: u64) {
-        let owner = Named {
+        let owner = BucketOwner {
             version,
             holder: Holder(holder.into()),
             epoch: Epoch(epoch),
@@ -37,7 +37,7 @@ impl FakeMap {
 }
 
 impl MapView for FakeMap {
-    fn bucket(&self, bucket: Bucket) -> Option<Named> {
+    fn bucket(&self, bucket: Bucket) -> Option<BucketOwner> {
         self.owners.lock().unwrap().get(&bucket).cloned()
     }
 

@@ -102,7 +102,10 @@ async fn another_log_is_another_source() {
     let subscription = subscribe(&source, &[(0, 5)]).await;
     gateway.stop().await;
     let _gateway = fleet.restart(address, &new).await;
-    assert_eq!(soon("the successor", source.succeeded()).await, new.log());
+    assert_eq!(
+        soon("the successor", source.wait_for_new_journal()).await,
+        new.log()
+    );
     let failed = subscription.fetch(&uid(0), None, fetch_limit(1)).await;
     assert!(is_unreachable(&failed), "{failed:?}");
     assert!(is_unreachable(&source.open(holder("core-0#1")).await));

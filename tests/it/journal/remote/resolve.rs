@@ -85,7 +85,7 @@ async fn gateways_appear_and_leave() {
     assert_eq!(attached(&mut changes).await, b.log());
     // If the name server fails, no gateway is detached; if it answers without one, that one is.
     names.fail();
-    let quiet = tokio::time::timeout(resolve::EVERY * 2, changes.recv()).await;
+    let quiet = tokio::time::timeout(resolve::LOOKUP_INTERVAL * 2, changes.recv()).await;
     assert!(quiet.is_err(), "{quiet:?}");
     names.answer(&[at_two]);
     assert_eq!(detached(&mut changes).await, a.log());

@@ -38,7 +38,7 @@ impl RuleLoop {
         run: &RunJob,
     ) {
         let observed_at = created_at(&observation.metadata);
-        let mut pause = RECOUNT_BACKOFF.0;
+        let mut recount_delay = RECOUNT_BACKOFF.0;
         while observed_at.plus(MAX_AGE) >= self.context.now().wall {
             let (condition, wait) = match self.try_start_job(observation, cron_job, run).await {
                 Ok(true) => {
@@ -56,8 +56,8 @@ impl RuleLoop {
                     return;
                 }
                 Err(StepError::Blocked(refusal)) if refusal.reason == LIMIT_REACHED => {
-                    let wait = pause;
-                    pause = (pause * 2).min(RECOUNT_BACKOFF.1);
+                    let wait = recount_delay;
+                    recount_delay = (recount_delay * 2).min(RECOUNT_BACKOFF.1);
                     (ConditionState::ok(LIMIT_REACHED, refusal.message), wait)
                 }
                 Err(StepError::Blocked(refusal)) => {
@@ -87,13 +87,13 @@ impl RuleLoop {
         let compiled = self.compiled.as_ref().map_err(String::clone);
         let variables = compiled.and_then(|rule| rule.variables(&observation.spec));
         let variables = variables.map_err(|why| StepError::permanent("ExpressionErrors", why))?;
-        match require_approval_policy(&self.context.client, &self.stored.metadata).await {
+        match require_approval_policy(&self.context.client, &self.rule.metadata).await {
             // The rule is older than the admission policy. The Observation waits until the rule is created again.
             Err(StepError::Permanent(refusal)) => return Err(StepError::Blocked(refusal)),
             checked => checked?,
         }
-        let namespace = self.stored.namespace().unwrap_or_default();
-        let rule = self.stored.name_any();
+        let namespace = self.rule.namespace().unwrap_or_default();
+        let rule = self.rule.name_any();
         let classify = |failure| classify_job_failure(failure, &namespace);
         let remediator = remediator(&self.context, namespace.clone());
         let cron_job_ref = remediator.batch("cronjobs", cron_job);

@@ -95,9 +95,9 @@ impl Server {
         self.watch = Some(*version);
         let object = object_at(*id, *version);
         Some(if *exists {
-            WatchEvent::Put(object)
+            WatchEvent::Modified(object)
         } else {
-            WatchEvent::Gone(deleted(object))
+            WatchEvent::Deleted(deleted(object))
         })
     }
 
@@ -139,7 +139,7 @@ impl World {
             Initial::Emit
         };
         let mut bench = Bench::new(initial, Progress::default());
-        bench.feed.following.deletions = random.random();
+        bench.feed.settings.deletions = random.random();
         Self {
             random,
             server,
@@ -180,7 +180,7 @@ impl World {
         if let Some(place) = &self.saved.place
             && self.since.is_none()
         {
-            self.since = Some(match (self.bench.feed.following.initial, place) {
+            self.since = Some(match (self.bench.feed.settings.initial, place) {
                 (Initial::Skip, WatchPosition::After(version)) => *version,
                 _ => 0,
             });
@@ -192,7 +192,7 @@ impl World {
             0..30 => self.server.change(&mut self.random),
             // Another core takes over.
             30 => {
-                self.bench.feed = Feed::new(self.bench.feed.following, self.saved.clone());
+                self.bench.feed = Feed::new(self.bench.feed.settings, self.saved.clone());
                 self.server.watch = None;
             }
             // The API server is started anew, and knows nothing of earlier changes.
@@ -247,7 +247,7 @@ impl World {
             Ask::Watch(from) => {
                 feed.on_watch_opened(now.instant);
                 self.server.watch = Some(from);
-                self.server.watch_ends_at = Some(now.instant + WATCH);
+                self.server.watch_ends_at = Some(now.instant + WATCH_TIMEOUT);
             }
             Ask::Find => panic!("nothing was denied"),
         }
@@ -279,7 +279,7 @@ impl World {
         for _ in 0..600 {
             self.step(true);
         }
-        assert_eq!(self.bench.feed.standing(), FeedState::Follows);
+        assert_eq!(self.bench.feed.state(), FeedState::Follows);
         assert!(self.server.next().is_none());
         self.save();
         let since = self.since.unwrap();
@@ -287,7 +287,7 @@ impl World {
         let existing: Vec<Object> = existing.collect();
         let newest = existing.iter().filter(|object| object.version > since);
         let mut expected: BTreeSet<String> = newest.map(Object::id).collect();
-        if self.bench.feed.following.deletions && !self.may_miss_deletions {
+        if self.bench.feed.settings.deletions && !self.may_miss_deletions {
             let lives: BTreeSet<&str> = existing.iter().map(|object| &*object.uid).collect();
             let sent = self.journal.iter();
             let sent = sent.filter_map(|id| id.split('/').nth(1));
@@ -309,7 +309,7 @@ fn newest_versions_survive_crashes() {
         let missing = world.missing_in_journal();
         assert!(missing.is_empty(), "seed {seed}: {missing:?}");
         assert!(!world.journal.is_empty(), "seed {seed}");
-        strict += u32::from(world.bench.feed.following.deletions && !world.may_miss_deletions);
+        strict += u32::from(world.bench.feed.settings.deletions && !world.may_miss_deletions);
     }
     assert!(strict > 30, "deletions were checked in {strict} histories");
 }

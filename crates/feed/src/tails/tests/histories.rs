@@ -35,7 +35,7 @@ struct World {
     /// lines read so far, and whether more lines are awaited at the end of the log.
     open: BTreeMap<Container, (usize, usize, bool)>,
     journal: BTreeSet<String>,
-    saved: Lines,
+    saved: TailsProgress,
     nanos: i64,
 }
 
@@ -111,7 +111,7 @@ impl World {
             assert!(!ended.contains_key(&log.container), "all of it is told");
             let written = &self.pods[&log.container.pod];
             if written.is_deleted {
-                self.bench.fail_log(&log.pod, Unread::Nothing);
+                self.bench.fail_log(&log.pod, LogError::Nothing);
                 continue;
             }
             let back = usize::from(log.previous) + 1;
@@ -150,7 +150,7 @@ impl World {
             .filter(|container| !self.open.contains_key(container))
             .collect();
         for container in lost {
-            self.bench.fail_log(&container.pod, Unread::Lost);
+            self.bench.fail_log(&container.pod, LogError::Lost);
         }
     }
 

@@ -77,7 +77,7 @@ fn incremental_state_equals_recomputed_state() {
         let entries = || catalog.entries.values();
         let is_storing = entries().any(|entry| entry.pending_spec.is_some());
         assert_eq!(!catalog.storing_spec.is_empty(), is_storing);
-        let secrets = catalog.key_objects.get(Holder::Secret);
+        let secrets = catalog.key_objects.get(KeySource::Secret);
         let references = entries().flat_map(Entry::key_references);
         let names = references.map(|(_, name)| name);
         let unread = names.filter(|name| !secrets.contents.contains_key(name));

@@ -1,7 +1,7 @@
 use bytes::Bytes;
 
 use super::{
-    fields::{Fields, put_bytes, put_count, put_u64},
+    fields::{FieldReader, put_count, put_prefixed, put_u64},
     put_letter_id, read_letter_id,
 };
 use base::{Event, IngestorUid, Key, KeyHash, LetterId, Millis, Origin, PayloadDigest, SpecDigest};
@@ -17,7 +17,7 @@ const IS_NAMED: u8 = 8;
 pub(in crate::wal) struct EventHead<'a> {
     pub(in crate::wal) ingestor: &'a str,
     pub(in crate::wal) spec: SpecDigest,
-    pub(in crate::wal) payload: PayloadDigest,
+    pub(in crate::wal) payload_digest: PayloadDigest,
     pub(in crate::wal) accepted_at: Millis,
     pub(in crate::wal) key: Option<(KeyHash, u64)>,
     pub(in crate::wal) named: bool,
@@ -58,13 +58,13 @@ pub(in crate::wal) fn headers_of(event: &Event) -> impl Headers<'_> {
 
 /// Returns an upper bound for the encoded size of `event` with these headers, in bytes.
 pub(in crate::wal) fn event_size<'a>(event: &Event, headers: impl Headers<'a>) -> usize {
-    let headers: usize = headers
+    let header_bytes: usize = headers
         .map(|(name, value)| name.len() + value.len() + 8)
         .sum();
     event.ingestor.0.len()
         + event.event_id.len()
         + event.traceparent.as_ref().map_or(0, |text| text.len())
-        + headers
+        + header_bytes
         + event.query.len()
         + event.body.len()
         // The digests, the key, the origin, the times and the lengths.
@@ -73,7 +73,7 @@ pub(in crate::wal) fn event_size<'a>(event: &Event, headers: impl Headers<'a>) -
 
 /// Encodes an event with these headers. The headers that the event itself contains are ignored.
 pub(in crate::wal) fn put_event<'a>(out: &mut Vec<u8>, event: &Event, headers: impl Headers<'a>) {
-    put_bytes(out, event.ingestor.0.as_bytes());
+    put_prefixed(out, event.ingestor.0.as_bytes());
     out.extend_from_slice(&event.spec.0);
     out.extend_from_slice(&event.payload.0);
     out.extend_from_slice(&event.accepted_at.0.to_le_bytes());
@@ -98,16 +98,16 @@ pub(in crate::wal) fn put_event<'a>(out: &mut Vec<u8>, event: &Event, headers: i
     if let Origin::Replay { letter } = &event.origin {
         put_letter_id(out, *letter);
     }
-    put_bytes(out, event.event_id.as_bytes());
+    put_prefixed(out, event.event_id.as_bytes());
     if let Some(traceparent) = &event.traceparent {
-        put_bytes(out, traceparent.as_bytes());
+        put_prefixed(out, traceparent.as_bytes());
     }
     put_count(out, headers.len());
     for (name, value) in headers {
-        put_bytes(out, name.as_bytes());
-        put_bytes(out, value.as_bytes());
+        put_prefixed(out, name.as_bytes());
+        put_prefixed(out, value.as_bytes());
     }
-    put_bytes(out, event.query.as_bytes());
+    put_prefixed(out, event.query.as_bytes());
     out.extend_from_slice(&event.body);
 }
 
@@ -116,10 +116,10 @@ pub(in crate::wal) fn window_millis(key: &Key) -> u64 {
 }
 
 /// Decodes the first fields of an event, and returns them with the flags that say which optional ones follow.
-pub(super) fn parse_event_head<'a>(fields: &mut Fields<'a>) -> Option<(EventHead<'a>, u8)> {
+pub(super) fn parse_event_head<'a>(fields: &mut FieldReader<'a>) -> Option<(EventHead<'a>, u8)> {
     let ingestor = fields.text()?;
     let spec = SpecDigest(fields.array()?);
-    let payload = PayloadDigest(fields.array()?);
+    let payload_digest = PayloadDigest(fields.array()?);
     let accepted_at = fields.millis()?;
     let flags = fields.u8()?;
     let key = if flags & HAS_KEY == 0 {
@@ -136,7 +136,7 @@ pub(super) fn parse_event_head<'a>(fields: &mut Fields<'a>) -> Option<(EventHead
     let head = EventHead {
         ingestor,
         spec,
-        payload,
+        payload_digest,
         accepted_at,
         key,
         named: flags & IS_NAMED != 0,
@@ -147,11 +147,11 @@ pub(super) fn parse_event_head<'a>(fields: &mut Fields<'a>) -> Option<(EventHead
 }
 
 pub(in crate::wal) fn read_event_head(payload: &[u8]) -> Option<EventHead<'_>> {
-    parse_event_head(&mut Fields(payload)).map(|(head, _)| head)
+    parse_event_head(&mut FieldReader(payload)).map(|(head, _)| head)
 }
 
 pub(in crate::wal) fn read_event(payload: &[u8]) -> Option<Event> {
-    let mut fields = Fields(payload);
+    let mut fields = FieldReader(payload);
     let (head, flags) = parse_event_head(&mut fields)?;
     let traceparent = if flags & HAS_TRACEPARENT == 0 {
         None
@@ -173,7 +173,7 @@ pub(in crate::wal) fn read_event(payload: &[u8]) -> Option<Event> {
             window: std::time::Duration::from_millis(window_ms),
             named: head.named,
         }),
-        payload: head.payload,
+        payload: head.payload_digest,
         accepted_at: head.accepted_at,
         origin: match head.origin {
             StoredOrigin::Request => Origin::Request,

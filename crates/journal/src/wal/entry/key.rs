@@ -1,8 +1,8 @@
-use super::{Fields, put_bytes, put_end, put_u64, read_end};
+use super::{FieldReader, put_outcome, put_prefixed, put_u64, read_outcome};
 use crate::{End, Items};
 use base::{KeyHash, Millis, PayloadDigest, SpecDigest};
 
-const HAS_END: u8 = 1;
+const HAS_OUTCOME: u8 = 1;
 const IS_NAMED: u8 = 2;
 
 /// An idempotency key that is stored alone, because the event that had it was removed from the journal.
@@ -10,11 +10,11 @@ const IS_NAMED: u8 = 2;
 pub(in crate::wal) struct CompactKey<'a> {
     pub(in crate::wal) ingestor: &'a str,
     pub(in crate::wal) hash: KeyHash,
-    pub(in crate::wal) payload: PayloadDigest,
+    pub(in crate::wal) payload_digest: PayloadDigest,
     pub(in crate::wal) spec: SpecDigest,
     pub(in crate::wal) accepted_at: Millis,
     pub(in crate::wal) window_ms: u64,
-    pub(in crate::wal) end: Option<(End, Items)>,
+    pub(in crate::wal) outcome: Option<(End, Items)>,
     /// True if the name of the event's Observation follows from its id, as in [`Key::named`](base::Key::named).
     pub(in crate::wal) named: bool,
     pub(in crate::wal) event_id: &'a str,
@@ -25,44 +25,48 @@ pub(in crate::wal) const COMPACT_KEY_FIXED: usize = 4 + 16 + 32 + 32 + 8 + 8 + 1
 
 /// Encodes an idempotency key whose event is no longer stored, with the event's outcome if there is one.
 pub(in crate::wal) fn put_key(out: &mut Vec<u8>, key: &CompactKey<'_>) {
-    put_bytes(out, key.ingestor.as_bytes());
+    put_prefixed(out, key.ingestor.as_bytes());
     out.extend_from_slice(&key.hash.0);
-    out.extend_from_slice(&key.payload.0);
+    out.extend_from_slice(&key.payload_digest.0);
     out.extend_from_slice(&key.spec.0);
     out.extend_from_slice(&key.accepted_at.0.to_le_bytes());
     put_u64(out, key.window_ms);
-    let has_end = if key.end.is_some() { HAS_END } else { 0 };
+    let has_outcome = if key.outcome.is_some() {
+        HAS_OUTCOME
+    } else {
+        0
+    };
     let is_named = if key.named { IS_NAMED } else { 0 };
-    out.push(has_end | is_named);
-    if let Some((end, items)) = &key.end {
-        put_end(out, *end, items);
+    out.push(has_outcome | is_named);
+    if let Some((outcome, items)) = &key.outcome {
+        put_outcome(out, *outcome, items);
     }
     out.extend_from_slice(key.event_id.as_bytes());
 }
 
 /// Decodes an idempotency key whose event is no longer stored, with the event's outcome if there is one.
 pub(in crate::wal) fn read_key(payload: &[u8]) -> Option<CompactKey<'_>> {
-    let mut fields = Fields(payload);
+    let mut fields = FieldReader(payload);
     let ingestor = fields.text()?;
     let hash = KeyHash(fields.array()?);
-    let payload = PayloadDigest(fields.array()?);
+    let payload_digest = PayloadDigest(fields.array()?);
     let spec = SpecDigest(fields.array()?);
     let accepted_at = fields.millis()?;
     let window_ms = fields.u64()?;
     let flags = fields.u8()?;
-    let end = if flags & HAS_END == 0 {
+    let outcome = if flags & HAS_OUTCOME == 0 {
         None
     } else {
-        Some(read_end(&mut fields)?)
+        Some(read_outcome(&mut fields)?)
     };
     Some(CompactKey {
         ingestor,
         hash,
-        payload,
+        payload_digest,
         spec,
         accepted_at,
         window_ms,
-        end,
+        outcome,
         named: flags & IS_NAMED != 0,
         event_id: std::str::from_utf8(fields.0).ok()?,
     })
@@ -71,20 +75,23 @@ pub(in crate::wal) fn read_key(payload: &[u8]) -> Option<CompactKey<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wal::entry::single_item;
+    use crate::wal::entry::single_item_counts;
 
     #[test]
     fn key_round_trips() {
-        for end in [None, Some((End::Observed, single_item(End::Observed)))] {
+        for outcome in [
+            None,
+            Some((End::Observed, single_item_counts(End::Observed))),
+        ] {
             for named in [false, true] {
                 let key = CompactKey {
                     ingestor: "uid",
                     hash: KeyHash([1; 16]),
-                    payload: PayloadDigest([2; 32]),
+                    payload_digest: PayloadDigest([2; 32]),
                     spec: SpecDigest([3; 32]),
                     accepted_at: Millis(4),
                     window_ms: 5,
-                    end,
+                    outcome,
                     named,
                     event_id: "github/1",
                 };

@@ -1,7 +1,7 @@
 use super::{
-    Fields,
+    FieldReader,
     event::{EventHead, HAS_TRACEPARENT, parse_event_head},
-    put_bytes, put_count, put_end, put_u32, put_u64, read_end,
+    put_count, put_outcome, put_prefixed, put_u32, put_u64, read_outcome,
 };
 use crate::{End, Items};
 use base::{Epoch, Letter, Millis};
@@ -9,12 +9,12 @@ use base::{Epoch, Letter, Millis};
 /// An event that could not be processed, as a whole or in part, as the journal stores it: its outcome, a dead
 /// letter for each failed part, and the whole event.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::wal) struct LetterEntry<'a> {
+pub(in crate::wal) struct DeadLetterEntry<'a> {
     /// Epoch under which a core stored the event's outcome. When the journal is read at start, outcomes of cores
     /// that had already lost the bucket are ignored. `None`: the entry is a copy that was made to free disk space,
     /// and the outcome has already been counted.
     pub(in crate::wal) epoch: Option<Epoch>,
-    pub(in crate::wal) end: End,
+    pub(in crate::wal) outcome: End,
     pub(in crate::wal) items: Items,
     pub(in crate::wal) failed_at: Millis,
     pub(in crate::wal) letters: Vec<(Letter, bool)>,
@@ -30,18 +30,18 @@ const MESSAGE_MAX: usize = 4096;
 const MESSAGES_MAX: usize = 4 * 1024 * 1024;
 
 /// Encodes an event with its dead letters. Long messages are cut.
-pub(in crate::wal) fn put_letter(out: &mut Vec<u8>, entry: &LetterEntry<'_>) {
+pub(in crate::wal) fn put_dead_letters(out: &mut Vec<u8>, entry: &DeadLetterEntry<'_>) {
     put_u64(out, entry.epoch.map_or(u64::MAX, |epoch| epoch.0));
-    put_end(out, entry.end, &entry.items);
+    put_outcome(out, entry.outcome, &entry.items);
     out.extend_from_slice(&entry.failed_at.0.to_le_bytes());
     put_count(out, entry.letters.len());
     let max_message = MESSAGE_MAX.min(MESSAGES_MAX / entry.letters.len().max(1));
     for (letter, replayed) in &entry.letters {
         put_u32(out, letter.index);
         out.push(u8::from(*replayed));
-        put_bytes(out, letter.reason.as_bytes());
+        put_prefixed(out, letter.reason.as_bytes());
         let cut = letter.message.floor_char_boundary(max_message);
-        put_bytes(
+        put_prefixed(
             out,
             letter.message.get(..cut).unwrap_or_default().as_bytes(),
         );
@@ -50,10 +50,10 @@ pub(in crate::wal) fn put_letter(out: &mut Vec<u8>, entry: &LetterEntry<'_>) {
 }
 
 /// Decodes an entry with a failed event and its dead letters. The epoch `u64::MAX` stands for none.
-pub(in crate::wal) fn read_letter(payload: &[u8]) -> Option<LetterEntry<'_>> {
-    let mut fields = Fields(payload);
+pub(in crate::wal) fn read_dead_letters(payload: &[u8]) -> Option<DeadLetterEntry<'_>> {
+    let mut fields = FieldReader(payload);
     let epoch = Some(Epoch(fields.u64()?)).filter(|epoch| epoch.0 != u64::MAX);
-    let (end, items) = read_end(&mut fields)?;
+    let (outcome, items) = read_outcome(&mut fields)?;
     let failed_at = fields.millis()?;
     // A dead letter takes at least 13 bytes: an index, a flag and two lengths.
     let count = fields.list_len(13)?;
@@ -72,9 +72,9 @@ pub(in crate::wal) fn read_letter(payload: &[u8]) -> Option<LetterEntry<'_>> {
             replayed,
         ));
     }
-    Some(LetterEntry {
+    Some(DeadLetterEntry {
         epoch,
-        end,
+        outcome,
         items,
         failed_at,
         letters,
@@ -83,8 +83,8 @@ pub(in crate::wal) fn read_letter(payload: &[u8]) -> Option<LetterEntry<'_>> {
 }
 
 /// Decodes an event's leading fields and the size of its body. The fields in between are skipped.
-pub(in crate::wal) fn read_event_outline(payload: &[u8]) -> Option<(EventHead<'_>, usize)> {
-    let mut fields = Fields(payload);
+pub(in crate::wal) fn read_head_and_body_len(payload: &[u8]) -> Option<(EventHead<'_>, usize)> {
+    let mut fields = FieldReader(payload);
     let (head, flags) = parse_event_head(&mut fields)?;
     if flags & HAS_TRACEPARENT != 0 {
         fields.text()?;

@@ -7,7 +7,7 @@ use crate::Fenced;
 use base::{BUCKETS, Bucket, Epoch, Holder};
 
 impl Index {
-    pub(in crate::wal) fn epoch(&self, bucket: u16) -> Option<&(Epoch, Holder)> {
+    pub(in crate::wal) fn stored_claim(&self, bucket: u16) -> Option<&(Epoch, Holder)> {
         self.epochs.get(usize::from(bucket))?.as_ref()
     }
 
@@ -25,7 +25,7 @@ impl Index {
         epoch: Epoch,
         bucket: u16,
     ) -> Result<(), Fenced> {
-        match self.epoch(bucket) {
+        match self.stored_claim(bucket) {
             Some((stored_epoch, owner))
                 if *stored_epoch > epoch || (*stored_epoch == epoch && owner != holder) =>
             {
@@ -59,14 +59,18 @@ impl Index {
     }
 
     /// Checks that the Ingestor's bucket still has the `epoch` under which a core commits outcomes of events.
-    pub(in crate::wal) fn check_commit(&self, number: u32, epoch: Epoch) -> Result<(), Fenced> {
-        let Some(bucket) = self.ingestor(number).map(|ingestor| ingestor.bucket) else {
+    pub(in crate::wal) fn check_commit(
+        &self,
+        ingestor_id: u32,
+        epoch: Epoch,
+    ) -> Result<(), Fenced> {
+        let Some(bucket) = self.ingestor(ingestor_id).map(|ingestor| ingestor.bucket) else {
             return Ok(());
         };
-        match self.epoch(bucket.0) {
-            Some((stored, holder)) if *stored != epoch => Err(Fenced {
+        match self.stored_claim(bucket.0) {
+            Some((stored_epoch, holder)) if *stored_epoch != epoch => Err(Fenced {
                 bucket,
-                epoch: *stored,
+                epoch: *stored_epoch,
                 holder: holder.clone(),
             }),
             _ => Ok(()),

@@ -9,7 +9,7 @@ use std::{
 
 use super::{
     FastMap,
-    table::{Chunks, Table},
+    table::{ChunkedVec, ShardedTable},
     tenants::Tenants,
 };
 use crate::{
@@ -22,10 +22,10 @@ use crate::{
 use base::{KeyHash, Millis};
 
 /// Index of no slot, at the ends of a list.
-const NONE: u32 = u32::MAX;
+const NO_SLOT: u32 = u32::MAX;
 
 /// `KeySlot::outcome_code` of an event that has no outcome yet.
-const NO_END: u8 = 255;
+const NO_OUTCOME: u8 = 255;
 
 /// Hashes an event's position in the journal, for a hash table. The hash needs no random seed against hash flooding,
 /// because senders can't choose positions.
@@ -40,42 +40,42 @@ const fn position_hash(position: u64) -> u64 {
 pub(in crate::wal) struct KeySlot {
     pub(in crate::wal) hash: KeyHash,
     /// Half of the digest of the event's payload. Finding another payload with the same half takes 2^128 tries.
-    pub(in crate::wal) payload: [u8; 16],
+    pub(in crate::wal) digest_prefix: [u8; 16],
     pub(in crate::wal) position: u64,
     pub(in crate::wal) accepted_at: Millis,
     pub(in crate::wal) expires_at: Millis,
     pub(in crate::wal) ingestor: u32,
     pub(in crate::wal) location: EntryLocation,
     /// Number of bytes that the idempotency key takes on disk after its event was removed from the journal.
-    pub(in crate::wal) compact_bytes: u32,
-    end_code: u8,
+    pub(in crate::wal) disk_bytes: u32,
+    outcome_code: u8,
     prev: u32,
     next: u32,
 }
 
 impl KeySlot {
     /// Returns whether the event is processed, so that its entry on disk is kept only for the idempotency key.
-    pub(in crate::wal) fn is_ended(&self) -> bool {
-        self.end_code != NO_END
+    pub(in crate::wal) fn has_outcome(&self) -> bool {
+        self.outcome_code != NO_OUTCOME
     }
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(in crate::wal) struct NewKey {
     pub(in crate::wal) hash: KeyHash,
-    pub(in crate::wal) payload: [u8; 16],
+    pub(in crate::wal) digest_prefix: [u8; 16],
     pub(in crate::wal) position: u64,
     pub(in crate::wal) accepted_at: Millis,
     pub(in crate::wal) window_ms: u64,
     pub(in crate::wal) ingestor: u32,
     pub(in crate::wal) location: EntryLocation,
-    pub(in crate::wal) compact_bytes: u32,
-    pub(in crate::wal) end: Option<(End, Items)>,
+    pub(in crate::wal) disk_bytes: u32,
+    pub(in crate::wal) outcome: Option<(End, Items)>,
 }
 
 /// The idempotency keys of one Ingestor, oldest first, as a list that is linked by indexes into `Keys::slots`.
 #[derive(Clone, Copy, Debug)]
-struct List {
+struct KeyList {
     head: u32,
     tail: u32,
     count: u32,
@@ -84,17 +84,17 @@ struct List {
 /// All idempotency keys that the journal remembers.
 #[derive(Debug)]
 pub(in crate::wal) struct Keys {
-    slots: Chunks<KeySlot>,
+    slots: ChunkedVec<KeySlot>,
     free_slots: Vec<u32>,
-    by_hash: Table,
-    by_position: Table,
+    by_hash: ShardedTable,
+    by_position: ShardedTable,
     hasher: RandomState,
-    lists: FastMap<u32, List>,
+    by_ingestor: FastMap<u32, KeyList>,
     /// While there are too many idempotency keys, one Ingestor after the other loses some. This is the Ingestor
     /// whose turn it is, and how many more keys it loses before [`Keys::ingestor_to_evict`] looks for the next one.
-    evicting: Option<(u32, usize)>,
+    current_victim: Option<(u32, usize)>,
     /// Item counts of events, by position. Events with exactly one item are left out: their own outcome says it.
-    items: HashMap<u64, Items>,
+    item_counts: HashMap<u64, Items>,
     max_per_ingestor: usize,
     max_total: usize,
     pub(in crate::wal) evicted: u64,
@@ -103,14 +103,14 @@ pub(in crate::wal) struct Keys {
 impl Keys {
     pub(in crate::wal) fn new(max_total: usize, max_per_ingestor: usize) -> Self {
         Self {
-            slots: Chunks::new(),
+            slots: ChunkedVec::new(),
             free_slots: Vec::new(),
-            by_hash: Table::new(),
-            by_position: Table::new(),
+            by_hash: ShardedTable::new(),
+            by_position: ShardedTable::new(),
             hasher: RandomState::new(),
-            lists: FastMap::default(),
-            evicting: None,
-            items: HashMap::new(),
+            by_ingestor: FastMap::default(),
+            current_victim: None,
+            item_counts: HashMap::new(),
             max_per_ingestor,
             max_total,
             evicted: 0,
@@ -121,18 +121,18 @@ impl Keys {
         self.by_hash.len()
     }
 
-    fn hash_of(&self, ingestor: u32, hash: &KeyHash) -> u64 {
+    fn table_hash(&self, ingestor: u32, hash: &KeyHash) -> u64 {
         self.hasher.hash_one((ingestor, hash.0))
     }
 
-    fn find(&self, ingestor: u32, hash: &KeyHash) -> Option<u32> {
-        self.by_hash.find(self.hash_of(ingestor, hash), |index| {
+    fn find_slot(&self, ingestor: u32, hash: &KeyHash) -> Option<u32> {
+        self.by_hash.find(self.table_hash(ingestor, hash), |index| {
             let slot = self.slots.get(*index);
             slot.is_some_and(|slot| slot.hash == *hash && slot.ingestor == ingestor)
         })
     }
 
-    fn find_position(&self, position: u64) -> Option<u32> {
+    fn find_slot_by_position(&self, position: u64) -> Option<u32> {
         self.by_position.find(position_hash(position), |index| {
             let slot = self.slots.get(*index);
             slot.is_some_and(|slot| slot.position == position)
@@ -146,30 +146,33 @@ impl Keys {
         hash: &KeyHash,
         now: Millis,
     ) -> Option<&KeySlot> {
-        let slot = self.slots.get(self.find(ingestor, hash)?)?;
+        let slot = self.slots.get(self.find_slot(ingestor, hash)?)?;
         (slot.expires_at > now).then_some(slot)
     }
 
     pub(in crate::wal) fn by_position(&self, position: u64) -> Option<&KeySlot> {
-        self.slots.get(self.find_position(position)?)
+        self.slots.get(self.find_slot_by_position(position)?)
     }
 
     /// Returns the outcome of an event whose idempotency key is remembered.
-    pub(in crate::wal) fn end_of(&self, position: u64) -> Option<(End, Items)> {
-        let end = entry::end_from_code(self.by_position(position)?.end_code)?;
-        let items = self.items.get(&position).copied();
-        Some((end, items.unwrap_or_else(|| entry::single_item(end))))
+    pub(in crate::wal) fn outcome_of(&self, position: u64) -> Option<(End, Items)> {
+        let outcome = entry::outcome_from_code(self.by_position(position)?.outcome_code)?;
+        let items = self.item_counts.get(&position).copied();
+        Some((
+            outcome,
+            items.unwrap_or_else(|| entry::single_item_counts(outcome)),
+        ))
     }
 
     /// Returns whether the event at `position` has a remembered idempotency key, and no outcome yet.
     pub(in crate::wal) fn is_unfinished(&self, position: u64) -> bool {
         self.by_position(position)
-            .is_some_and(|key| !key.is_ended())
+            .is_some_and(|key| !key.has_outcome())
     }
 
     /// Remembers an idempotency key. Returns the expired key of the same hash that it replaced, if there was one.
     pub(in crate::wal) fn insert(&mut self, key: &NewKey) -> Option<KeySlot> {
-        let existing = self.find(key.ingestor, &key.hash);
+        let existing = self.find_slot(key.ingestor, &key.hash);
         // During recovery, the copy of an older key may be read after the newer key that replaced it.
         let existing_slot = existing.and_then(|index| self.slots.get(index));
         if existing_slot.is_some_and(|slot| slot.position >= key.position) {
@@ -178,19 +181,19 @@ impl Keys {
         let replaced = existing.and_then(|index| self.remove(index));
         let slot = KeySlot {
             hash: key.hash,
-            payload: key.payload,
+            digest_prefix: key.digest_prefix,
             position: key.position,
             accepted_at: key.accepted_at,
             expires_at: key.accepted_at.plus(Duration::from_millis(key.window_ms)),
             ingestor: key.ingestor,
             location: key.location,
-            compact_bytes: key.compact_bytes,
-            end_code: NO_END,
-            prev: NONE,
-            next: NONE,
+            disk_bytes: key.disk_bytes,
+            outcome_code: NO_OUTCOME,
+            prev: NO_SLOT,
+            next: NO_SLOT,
         };
         let index = self.store_slot(slot);
-        let hashed = self.hash_of(key.ingestor, &key.hash);
+        let hashed = self.table_hash(key.ingestor, &key.hash);
         self.by_hash.insert(hashed, index, |index| {
             let slot = self.slots.get(*index);
             slot.map_or(0, |slot| self.hasher.hash_one((slot.ingestor, slot.hash.0)))
@@ -201,8 +204,8 @@ impl Keys {
             slot.map_or(0, |slot| position_hash(slot.position))
         });
         self.append_to_list(index, key.ingestor);
-        if let Some((end, items)) = key.end {
-            self.set_end(key.position, end, items);
+        if let Some((outcome, items)) = key.outcome {
+            self.set_outcome(key.position, outcome, items);
         }
         replaced
     }
@@ -215,19 +218,19 @@ impl Keys {
             }
             return index;
         }
-        u32::try_from(self.slots.push(slot)).unwrap_or(NONE)
+        u32::try_from(self.slots.push(slot)).unwrap_or(NO_SLOT)
     }
 
     /// Links the key in the slot `index` to the end of its Ingestor's list.
     fn append_to_list(&mut self, index: u32, ingestor: u32) {
-        let mut list = self.lists.get(&ingestor).copied().unwrap_or(List {
-            head: NONE,
-            tail: NONE,
+        let mut list = self.by_ingestor.get(&ingestor).copied().unwrap_or(KeyList {
+            head: NO_SLOT,
+            tail: NO_SLOT,
             count: 0,
         });
         let tail = list.tail;
         if let Some(slot) = self.slots.get_mut(index) {
-            (slot.prev, slot.next) = (tail, NONE);
+            (slot.prev, slot.next) = (tail, NO_SLOT);
         }
         match self.slots.get_mut(tail) {
             Some(last) => last.next = index,
@@ -235,23 +238,23 @@ impl Keys {
         }
         list.tail = index;
         list.count += 1;
-        self.lists.insert(ingestor, list);
+        self.by_ingestor.insert(ingestor, list);
     }
 
     /// Takes the key in the slot `index` out of both hash tables and its Ingestor's list, and frees the slot.
     fn remove(&mut self, index: u32) -> Option<KeySlot> {
         let slot = *self.slots.get(index)?;
-        let hashed = self.hash_of(slot.ingestor, &slot.hash);
+        let hashed = self.table_hash(slot.ingestor, &slot.hash);
         self.by_hash.remove(hashed, index);
         self.by_position.remove(position_hash(slot.position), index);
-        self.items.remove(&slot.position);
+        self.item_counts.remove(&slot.position);
         if let Some(prev) = self.slots.get_mut(slot.prev) {
             prev.next = slot.next;
         }
         if let Some(next) = self.slots.get_mut(slot.next) {
             next.prev = slot.prev;
         }
-        if let Some(list) = self.lists.get_mut(&slot.ingestor) {
+        if let Some(list) = self.by_ingestor.get_mut(&slot.ingestor) {
             if list.head == index {
                 list.head = slot.next;
             }
@@ -260,7 +263,7 @@ impl Keys {
             }
             list.count -= 1;
             if list.count == 0 {
-                self.lists.remove(&slot.ingestor);
+                self.by_ingestor.remove(&slot.ingestor);
             }
         }
         self.free_slots.push(index);
@@ -268,29 +271,29 @@ impl Keys {
     }
 
     /// Stores the outcome of an event, whose entry on disk is then kept only for the idempotency key.
-    pub(in crate::wal) fn set_end(
+    pub(in crate::wal) fn set_outcome(
         &mut self,
         position: u64,
-        end: End,
+        outcome: End,
         items: Items,
     ) -> Option<KeySlot> {
-        let index = self.find_position(position)?;
+        let index = self.find_slot_by_position(position)?;
         let slot = self.slots.get_mut(index)?;
-        slot.end_code = entry::end_code(end);
+        slot.outcome_code = entry::outcome_code(outcome);
         let slot = *slot;
-        if items != entry::single_item(end) {
-            self.items.insert(position, items);
+        if items != entry::single_item_counts(outcome) {
+            self.item_counts.insert(position, items);
         }
         Some(slot)
     }
 
     /// Forgets the idempotency key of an event that can't be read.
     pub(in crate::wal) fn forget(&mut self, position: u64) -> Option<KeySlot> {
-        self.remove(self.find_position(position)?)
+        self.remove(self.find_slot_by_position(position)?)
     }
 
     pub(in crate::wal) fn relocate(&mut self, position: u64, location: EntryLocation) {
-        let index = self.find_position(position);
+        let index = self.find_slot_by_position(position);
         if let Some(slot) = index.and_then(|index| self.slots.get_mut(index)) {
             slot.location = location;
         }
@@ -303,7 +306,7 @@ impl Keys {
         ingestor: u32,
         tenants: &Tenants,
     ) -> Option<KeySlot> {
-        let key_count = self.lists.get(&ingestor).map_or(0, |list| list.count);
+        let key_count = self.by_ingestor.get(&ingestor).map_or(0, |list| list.count);
         let victim = if usize::try_from(key_count).unwrap_or(usize::MAX) > self.max_per_ingestor {
             ingestor
         } else if self.len() > self.max_total {
@@ -319,33 +322,33 @@ impl Keys {
     /// Returns the Ingestor with the most idempotency keys, in the tenant with the most keys. The search visits every
     /// Ingestor, so its result is reused for the next `max_total / 1024` evictions.
     fn ingestor_to_evict(&mut self, tenants: &Tenants) -> Option<u32> {
-        if let Some((victim, keys_left)) = &mut self.evicting
+        if let Some((victim, keys_left)) = &mut self.current_victim
             && *keys_left > 0
-            && self.lists.contains_key(victim)
+            && self.by_ingestor.contains_key(victim)
         {
             *keys_left -= 1;
             return Some(*victim);
         }
         let mut keys_by_tenant: HashMap<&str, u64> = HashMap::new();
-        for (ingestor, list) in &self.lists {
+        for (ingestor, list) in &self.by_ingestor {
             if let Some(tenant) = tenants.tenant_of(*ingestor) {
                 *keys_by_tenant.entry(tenant).or_default() += u64::from(list.count);
             }
         }
         let tenant_keys = |ingestor| keys_by_tenant.get(tenants.tenant_of(ingestor)?).copied();
-        let candidates = self.lists.iter().map(|(ingestor, list)| {
+        let candidates = self.by_ingestor.iter().map(|(ingestor, list)| {
             let own_keys = u64::from(list.count);
             let total_keys = tenant_keys(*ingestor).unwrap_or(own_keys);
             (total_keys, list.count, *ingestor)
         });
         let (_, _, victim) = candidates.max()?;
-        self.evicting = Some((victim, self.max_total / 1_024));
+        self.current_victim = Some((victim, self.max_total / 1_024));
         Some(victim)
     }
 
     /// Removes and returns the oldest idempotency key of `ingestor` if it has expired.
     pub(in crate::wal) fn pop_expired(&mut self, ingestor: u32, now: Millis) -> Option<KeySlot> {
-        let head = self.lists.get(&ingestor)?.head;
+        let head = self.by_ingestor.get(&ingestor)?.head;
         if self.slots.get(head)?.expires_at > now {
             return None;
         }
@@ -354,11 +357,11 @@ impl Keys {
 
     /// Removes and returns the oldest idempotency key of an Ingestor.
     pub(in crate::wal) fn pop_oldest(&mut self, ingestor: u32) -> Option<KeySlot> {
-        self.remove(self.lists.get(&ingestor)?.head)
+        self.remove(self.by_ingestor.get(&ingestor)?.head)
     }
 
-    pub(in crate::wal) fn ingestors(&self) -> Vec<u32> {
-        self.lists.keys().copied().collect()
+    pub(in crate::wal) fn ingestor_ids(&self) -> Vec<u32> {
+        self.by_ingestor.keys().copied().collect()
     }
 
     /// Returns the positions of the events whose idempotency keys are stored in `segment`, a file of the journal.
@@ -372,7 +375,7 @@ impl Keys {
     }
 
     pub(in crate::wal) fn oldest_accepted_at(&self) -> Option<Millis> {
-        self.lists
+        self.by_ingestor
             .values()
             .filter_map(|list| Some(self.slots.get(list.head)?.accepted_at))
             .min()
@@ -387,7 +390,7 @@ impl Keys {
             Some((slot.ingestor, slot.position, *index))
         }));
         keys.sort_unstable();
-        self.lists.clear();
+        self.by_ingestor.clear();
         for (ingestor, _, index) in keys {
             self.append_to_list(index, ingestor);
         }
@@ -401,14 +404,14 @@ mod tests {
     fn key(position: u64, ingestor: u32, accepted_at: i64) -> NewKey {
         NewKey {
             hash: KeyHash(u128::from(position).to_le_bytes()),
-            payload: [0; 16],
+            digest_prefix: [0; 16],
             position,
             accepted_at: Millis(accepted_at),
             window_ms: 100,
             ingestor,
             location: EntryLocation::default(),
-            compact_bytes: 50,
-            end: None,
+            disk_bytes: 50,
+            outcome: None,
         }
     }
 
@@ -417,7 +420,7 @@ mod tests {
         let mut tenants = Tenants::default();
         for (ingestor, namespace) in [(0, "a"), (1, "b"), (2, "b"), (3, "b")] {
             let text = format!(r#"{{"ingestor":{{"namespace":"{namespace}"}}}}"#);
-            tenants.join(ingestor, &text);
+            tenants.add_ingestor(ingestor, &text);
         }
         let mut keys = Keys::new(9, 9);
         // The first Ingestor has the most, and its tenant has the fewest.
@@ -453,13 +456,13 @@ mod tests {
     fn end_is_kept_with_its_key() {
         let mut keys = Keys::new(10, 10);
         keys.insert(&key(1, 0, 0));
-        assert_eq!(keys.end_of(1), None);
+        assert_eq!(keys.outcome_of(1), None);
         let items = Items {
             observed: 3,
             filtered: 1,
             ..Items::default()
         };
-        keys.set_end(1, End::Observed, items);
-        assert_eq!(keys.end_of(1), Some((End::Observed, items)));
+        keys.set_outcome(1, End::Observed, items);
+        assert_eq!(keys.outcome_of(1), Some((End::Observed, items)));
     }
 }

@@ -8,14 +8,14 @@ impl Index {
     /// Updates an unfinished event's location after trimming has copied it. Does nothing unless it is still at `from`.
     pub(in crate::wal) fn move_record(
         &mut self,
-        number: u32,
+        ingestor_id: u32,
         position: u64,
         from: EntryLocation,
         to: EntryLocation,
     ) {
-        let slot = self.queued(number, position);
+        let slot = self.queued_event(ingestor_id, position);
         if let Some(slot) = slot.filter(|slot| slot.location == from) {
-            self.relocate_record(number, position, &slot, to);
+            self.relocate_record(ingestor_id, position, &slot, to);
         }
     }
 
@@ -28,20 +28,20 @@ impl Index {
     ) {
         let key = self.keys.by_position(position).copied();
         if let Some(key) = key.filter(|key| key.location == from) {
-            self.remove_live(from.segment, key.compact_bytes);
-            self.add_live(to.segment, key.compact_bytes);
+            self.remove_live(from.segment, key.disk_bytes);
+            self.add_live(to.segment, key.disk_bytes);
             self.keys.relocate(position, to);
         }
     }
 
     /// Updates the location of an event's dead letters after trimming has copied them, if they are still at `from`.
-    pub(in crate::wal) fn move_letter(
+    pub(in crate::wal) fn move_dead_letters(
         &mut self,
         position: u64,
         from: EntryLocation,
         to: EntryLocation,
     ) {
-        let letters = self.letters.get_mut(&position);
+        let letters = self.dead_letters.get_mut(&position);
         let Some(letters) = letters.filter(|letters| letters.location == from) else {
             return;
         };
@@ -59,8 +59,8 @@ impl Index {
         from: EntryLocation,
         to: EntryLocation,
     ) {
-        let number = self.spec_number(digest);
-        let spec = number.and_then(|number| self.spec_mut(number));
+        let spec_id = self.spec_id(digest);
+        let spec = spec_id.and_then(|spec_id| self.spec_mut(spec_id));
         if let Some(spec) = spec.filter(|spec| spec.location == from) {
             spec.location = to;
             self.remove_live(from.segment, from.len);
@@ -70,32 +70,32 @@ impl Index {
 
     /// Drops the entries that the index still has in a fully trimmed segment, and returns their number. Trimming has
     /// copied every readable entry, so the remaining ones are damaged.
-    pub(in crate::wal) fn lose_segment(&mut self, segment: SegmentId) -> usize {
-        let mut lost = 0;
+    pub(in crate::wal) fn drop_lost_entries(&mut self, segment: SegmentId) -> usize {
+        let mut lost_count = 0;
         let mut records = Vec::new();
-        for (number, ingestor) in (0..).zip(&self.ingestors) {
+        for (ingestor_id, ingestor) in (0..).zip(&self.ingestors) {
             let slots = ingestor.queue.iter_after(None);
-            let gone = slots.filter(|slot| slot.location.segment == segment);
-            records.extend(gone.map(|slot| (number, slot.position)));
+            let in_segment = slots.filter(|slot| slot.location.segment == segment);
+            records.extend(in_segment.map(|slot| (ingestor_id, slot.position)));
         }
-        for (number, position) in records {
-            self.mark_damaged(number, position);
-            lost += 1;
+        for (ingestor_id, position) in records {
+            self.mark_damaged(ingestor_id, position);
+            lost_count += 1;
         }
         for position in self.keys.positions_in(segment) {
             if let Some(key) = self.keys.forget(position) {
-                self.release_key(&key);
-                lost += 1;
+                self.release_key_space(&key);
+                lost_count += 1;
             }
         }
-        let letters = self.letters.iter();
-        let gone = letters.filter(|(_, letters)| letters.location.segment == segment);
-        let letters: Vec<u64> = gone.map(|(position, _)| *position).collect();
+        let letters = self.dead_letters.iter();
+        let in_segment = letters.filter(|(_, letters)| letters.location.segment == segment);
+        let letters: Vec<u64> = in_segment.map(|(position, _)| *position).collect();
         for position in letters {
-            self.drop_letter(position);
-            lost += 1;
+            self.drop_dead_letters(position);
+            lost_count += 1;
         }
         // Specs are not lost: their texts are in memory and are written again by the caller.
-        lost
+        lost_count
     }
 }

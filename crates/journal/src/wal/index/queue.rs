@@ -8,7 +8,7 @@ use base::Millis;
 /// An event that no core has finished yet. It has 32 bytes: a full journal of 1 KiB events has eight million of
 /// them, which take 256 MiB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::wal) struct Slot {
+pub(in crate::wal) struct QueuedEvent {
     pub(in crate::wal) position: u64,
     pub(in crate::wal) accepted_at: Millis,
     /// Where the event's entry is on disk. A length of 0 marks an event that is finished.
@@ -16,7 +16,7 @@ pub(in crate::wal) struct Slot {
     pub(in crate::wal) spec: u32,
 }
 
-impl Slot {
+impl QueuedEvent {
     fn is_finished(&self) -> bool {
         self.location.len == 0
     }
@@ -27,18 +27,18 @@ impl Slot {
 #[derive(Debug, Default)]
 pub(in crate::wal) struct Queue {
     /// Events in the order of their positions. Some are finished, but never the first one.
-    slots: VecDeque<Slot>,
-    unfinished: usize,
+    slots: VecDeque<QueuedEvent>,
+    unfinished_count: usize,
     /// Events that are met out of order while the journal is read at start, because they were written again to free
     /// disk space. Empty otherwise.
-    out_of_order: BTreeMap<u64, Slot>,
+    out_of_order: BTreeMap<u64, QueuedEvent>,
     /// Time at which the oldest event of the queue was accepted. `None`: it must be computed from all events again.
-    oldest: Option<Millis>,
+    cached_oldest: Option<Millis>,
 }
 
 impl Queue {
     pub(in crate::wal) fn len(&self) -> usize {
-        self.unfinished + self.out_of_order.len()
+        self.unfinished_count + self.out_of_order.len()
     }
 
     pub(in crate::wal) fn is_empty(&self) -> bool {
@@ -46,19 +46,21 @@ impl Queue {
     }
 
     /// Appends an event. An event that is out of order is kept in `out_of_order` until [`Queue::sort_after_recovery`].
-    pub(in crate::wal) fn push(&mut self, slot: Slot) {
+    pub(in crate::wal) fn push(&mut self, slot: QueuedEvent) {
         let last = self.slots.back();
         if last.is_some_and(|last| last.position >= slot.position) {
             self.out_of_order.insert(slot.position, slot);
             return;
         }
-        if self.unfinished == 0 {
-            self.oldest = Some(slot.accepted_at);
+        if self.unfinished_count == 0 {
+            self.cached_oldest = Some(slot.accepted_at);
         } else {
-            self.oldest = self.oldest.map(|oldest| oldest.min(slot.accepted_at));
+            self.cached_oldest = self
+                .cached_oldest
+                .map(|oldest| oldest.min(slot.accepted_at));
         }
         self.slots.push_back(slot);
-        self.unfinished += 1;
+        self.unfinished_count += 1;
     }
 
     /// Returns the index in `slots` of the unfinished event at `position`.
@@ -78,7 +80,7 @@ impl Queue {
         (!self.slots.get(index)?.is_finished()).then_some(index)
     }
 
-    pub(in crate::wal) fn get(&self, position: u64) -> Option<&Slot> {
+    pub(in crate::wal) fn get(&self, position: u64) -> Option<&QueuedEvent> {
         match self.index_of(position) {
             Some(index) => self.slots.get(index),
             None => self.out_of_order.get(&position),
@@ -96,31 +98,36 @@ impl Queue {
     }
 
     /// Removes an event from the queue and returns it. `None`: it was finished already, or never was here.
-    pub(in crate::wal) fn finish(&mut self, position: u64) -> Option<Slot> {
+    pub(in crate::wal) fn finish(&mut self, position: u64) -> Option<QueuedEvent> {
         let Some(index) = self.index_of(position) else {
             return self.out_of_order.remove(&position);
         };
         let slot = self.slots.get_mut(index)?;
-        let ended = *slot;
+        let finished = *slot;
         // A length of 0 marks the slot as finished.
         slot.location.len = 0;
-        self.unfinished -= 1;
-        self.oldest = self.oldest.filter(|oldest| *oldest < ended.accepted_at);
-        while self.slots.front().is_some_and(Slot::is_finished) {
+        self.unfinished_count -= 1;
+        self.cached_oldest = self
+            .cached_oldest
+            .filter(|oldest| *oldest < finished.accepted_at);
+        while self.slots.front().is_some_and(QueuedEvent::is_finished) {
             self.slots.pop_front();
         }
         // Remove finished slots that have piled up behind an unfinished one.
-        if self.slots.len() > 64 && self.slots.len() / 2 > self.unfinished {
+        if self.slots.len() > 64 && self.slots.len() / 2 > self.unfinished_count {
             self.slots.retain(|slot| !slot.is_finished());
         }
         if self.slots.capacity() > 1024 && self.slots.len() < self.slots.capacity() / 8 {
             self.slots.shrink_to(self.slots.len() * 2);
         }
-        Some(ended)
+        Some(finished)
     }
 
     /// Returns the unfinished events with a position above `after`, in the order of their positions.
-    pub(in crate::wal) fn iter_after(&self, after: Option<u64>) -> impl Iterator<Item = &Slot> {
+    pub(in crate::wal) fn iter_after(
+        &self,
+        after: Option<u64>,
+    ) -> impl Iterator<Item = &QueuedEvent> {
         let from = after.map_or(0, |after| {
             self.slots.partition_point(|slot| slot.position <= after)
         });
@@ -129,11 +136,11 @@ impl Queue {
 
     /// Returns when the oldest event of the queue was accepted. This need not be the first event: a replayed one
     /// may be older than those before it.
-    pub(in crate::wal) fn oldest(&mut self) -> Option<Millis> {
-        if self.oldest.is_none() {
-            self.oldest = self.iter_after(None).map(|slot| slot.accepted_at).min();
+    pub(in crate::wal) fn oldest_accepted_at(&mut self) -> Option<Millis> {
+        if self.cached_oldest.is_none() {
+            self.cached_oldest = self.iter_after(None).map(|slot| slot.accepted_at).min();
         }
-        self.oldest
+        self.cached_oldest
     }
 
     /// Sorts the queue of unfinished events by position, once the journal has been read at start. Some old events
@@ -142,12 +149,12 @@ impl Queue {
         if self.out_of_order.is_empty() {
             return;
         }
-        let mut slots: Vec<Slot> = self.iter_after(None).copied().collect();
+        let mut slots: Vec<QueuedEvent> = self.iter_after(None).copied().collect();
         slots.extend(std::mem::take(&mut self.out_of_order).into_values());
         slots.sort_unstable_by_key(|slot| slot.position);
-        self.unfinished = slots.len();
+        self.unfinished_count = slots.len();
         self.slots = slots.into();
-        self.oldest = None;
+        self.cached_oldest = None;
     }
 }
 
@@ -157,13 +164,13 @@ mod tests {
 
     use super::*;
 
-    fn slot(position: u64) -> Slot {
+    fn slot(position: u64) -> QueuedEvent {
         let location = EntryLocation {
             segment: 1,
             offset: 0,
             len: 100,
         };
-        Slot {
+        QueuedEvent {
             position,
             accepted_at: Millis(i64::try_from(position).unwrap()),
             location,
@@ -190,7 +197,7 @@ mod tests {
             let seen: Vec<u64> = queue.iter_after(None).map(|slot| slot.position).collect();
             let expected: Vec<u64> = model.keys().copied().collect();
             prop_assert_eq!(&seen, &expected);
-            prop_assert_eq!(queue.oldest().map(|at| at.0.unsigned_abs()), expected.first().copied());
+            prop_assert_eq!(queue.oldest_accepted_at().map(|at| at.0.unsigned_abs()), expected.first().copied());
             let behind: Vec<u64> = queue.iter_after(Some(100)).map(|slot| slot.position).collect();
             let expected: Vec<u64> = model.keys().copied().filter(|p| *p > 100).collect();
             prop_assert_eq!(behind, expected);

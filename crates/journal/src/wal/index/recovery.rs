@@ -12,22 +12,19 @@ impl Index {
         snapshot: &IngestorSnapshot<'_>,
         now: Millis,
     ) {
-        let number = self.number_by_name(snapshot.ingestor);
-        if let Some(digest) = snapshot.in_force
-            && self.spec_number(&digest).is_none()
+        let ingestor_id = self.intern_uid(snapshot.ingestor);
+        if let Some(digest) = snapshot.current_spec
+            && self.spec_id(&digest).is_none()
         {
             // Add a placeholder for the spec, whose text may come later in the journal. No event uses it yet, so the
             // count that `reference_spec` has raised is reset.
             self.reference_spec(digest);
-            if let Some(spec) = self
-                .spec_number(&digest)
-                .and_then(|spec| self.spec_mut(spec))
-            {
+            if let Some(spec) = self.spec_id(&digest).and_then(|spec| self.spec_mut(spec)) {
                 spec.record_count = 0;
             }
         }
-        self.set_in_force(number, snapshot.in_force, now);
-        if let Some(ingestor) = self.ingestor_mut(number) {
+        self.set_current_spec(ingestor_id, snapshot.current_spec, now);
+        if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
             let backlog_bytes = ingestor.tally.backlog_bytes;
             ingestor.tally = Tally {
                 backlog_bytes,
@@ -42,8 +39,8 @@ impl Index {
     pub(in crate::wal) fn finish_recovery(&mut self, now: Millis) {
         self.keys.sort_after_recovery();
         self.expire(now);
-        for number in self.keys.ingestors() {
-            self.evict_excess_keys(number);
+        for ingestor_id in self.keys.ingestor_ids() {
+            self.evict_excess_keys(ingestor_id);
         }
         let mut damaged = 0;
         self.changed_tallies.note_all();

@@ -15,34 +15,34 @@ impl Spec {
 
 impl Index {
     pub(in crate::wal) fn spec(&self, digest: &SpecDigest) -> Option<&Spec> {
-        self.spec_at(self.spec_number(digest)?)
+        self.spec_by_id(self.spec_id(digest)?)
     }
 
-    pub(in crate::wal) fn spec_at(&self, number: u32) -> Option<&Spec> {
-        self.specs.get(usize::try_from(number).ok()?)?.as_ref()
+    pub(in crate::wal) fn spec_by_id(&self, spec_id: u32) -> Option<&Spec> {
+        self.specs.get(usize::try_from(spec_id).ok()?)?.as_ref()
     }
 
-    pub(in crate::wal) fn spec_mut(&mut self, number: u32) -> Option<&mut Spec> {
-        self.specs.get_mut(usize::try_from(number).ok()?)?.as_mut()
+    pub(in crate::wal) fn spec_mut(&mut self, spec_id: u32) -> Option<&mut Spec> {
+        self.specs.get_mut(usize::try_from(spec_id).ok()?)?.as_mut()
     }
 
-    pub(in crate::wal) fn spec_number(&self, digest: &SpecDigest) -> Option<u32> {
-        self.spec_numbers.get(digest).copied()
+    pub(in crate::wal) fn spec_id(&self, digest: &SpecDigest) -> Option<u32> {
+        self.spec_ids.get(digest).copied()
     }
 
     /// Counts one more unfinished event that needs a decision spec, and returns the spec's id.
     pub(super) fn reference_spec(&mut self, digest: SpecDigest) -> u32 {
-        let number = self.spec_number_or_insert(digest);
-        if let Some(spec) = self.spec_mut(number) {
+        let spec_id = self.intern_spec(digest);
+        if let Some(spec) = self.spec_mut(spec_id) {
             spec.record_count += 1;
         }
-        number
+        spec_id
     }
 
     /// Returns the id of a decision spec: its index in `specs`. Adds a placeholder without text if the spec is unknown.
-    fn spec_number_or_insert(&mut self, digest: SpecDigest) -> u32 {
-        if let Some(number) = self.spec_number(&digest) {
-            return number;
+    fn intern_spec(&mut self, digest: SpecDigest) -> u32 {
+        if let Some(spec_id) = self.spec_id(&digest) {
+            return spec_id;
         }
         let spec = Spec {
             digest,
@@ -53,15 +53,15 @@ impl Index {
             in_force_count: 0,
             last_used_at: Millis(i64::MAX),
         };
-        let next = u32::try_from(self.specs.len()).unwrap_or(u32::MAX);
-        let free = self.free_specs.pop();
-        let number = free.unwrap_or(next);
-        self.spec_numbers.insert(spec.digest, number);
-        match free.and_then(|free| self.specs.get_mut(usize::try_from(free).ok()?)) {
+        let next_id = u32::try_from(self.specs.len()).unwrap_or(u32::MAX);
+        let free_id = self.free_spec_ids.pop();
+        let spec_id = free_id.unwrap_or(next_id);
+        self.spec_ids.insert(spec.digest, spec_id);
+        match free_id.and_then(|free_id| self.specs.get_mut(usize::try_from(free_id).ok()?)) {
             Some(slot) => *slot = Some(spec),
             None => self.specs.push(Some(spec)),
         }
-        number
+        spec_id
     }
 
     /// Adds a decision spec to the index in memory. Its text is already on disk, at `location`.
@@ -73,9 +73,9 @@ impl Index {
         location: EntryLocation,
         now: Millis,
     ) {
-        self.tenants.join(ingestor, &text);
-        let number = self.spec_number_or_insert(digest);
-        let Some(spec) = self.spec_mut(number) else {
+        self.tenants.add_ingestor(ingestor, &text);
+        let spec_id = self.intern_spec(digest);
+        let Some(spec) = self.spec_mut(spec_id) else {
             return;
         };
         let old_location = spec.location;
@@ -88,37 +88,37 @@ impl Index {
     }
 
     /// Sets the decision spec by which an Ingestor's new events are processed. `None`: it has none any more.
-    pub(in crate::wal) fn set_in_force(
+    pub(in crate::wal) fn set_current_spec(
         &mut self,
-        number: u32,
+        ingestor_id: u32,
         digest: Option<SpecDigest>,
         now: Millis,
     ) {
-        let new = digest.and_then(|digest| self.spec_number(&digest));
-        let Some(ingestor) = self.ingestor_mut(number) else {
+        let new_spec_id = digest.and_then(|digest| self.spec_id(&digest));
+        let Some(ingestor) = self.ingestor_mut(ingestor_id) else {
             return;
         };
-        let old = std::mem::replace(&mut ingestor.in_force, new);
-        if new.is_some() {
+        let old_spec_id = std::mem::replace(&mut ingestor.current_spec, new_spec_id);
+        if new_spec_id.is_some() {
             ingestor.is_deleted = false;
         }
-        if let Some(spec) = new.and_then(|new| self.spec_mut(new)) {
+        if let Some(spec) = new_spec_id.and_then(|new_spec_id| self.spec_mut(new_spec_id)) {
             spec.in_force_count += 1;
         }
-        if let Some(spec) = old.and_then(|old| self.spec_mut(old)) {
+        if let Some(spec) = old_spec_id.and_then(|old_spec_id| self.spec_mut(old_spec_id)) {
             spec.in_force_count = spec.in_force_count.saturating_sub(1);
             spec.last_used_at = now;
         }
     }
 
     /// Marks an Ingestor as deleted, releases its decision spec, and drops its idempotency keys.
-    pub(in crate::wal) fn forget(&mut self, number: u32, now: Millis) {
-        self.set_in_force(number, None, now);
-        if let Some(ingestor) = self.ingestor_mut(number) {
+    pub(in crate::wal) fn mark_deleted(&mut self, ingestor_id: u32, now: Millis) {
+        self.set_current_spec(ingestor_id, None, now);
+        if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
             ingestor.is_deleted = true;
         }
-        while let Some(key) = self.keys.pop_oldest(number) {
-            self.release_key(&key);
+        while let Some(key) = self.keys.pop_oldest(ingestor_id) {
+            self.release_key_space(&key);
         }
     }
 }

@@ -8,19 +8,19 @@ use hashbrown::HashTable;
 /// Number of shards of a hash table. Each one grows at another time, so that an insertion never rehashes the whole
 /// table. In a full index of a million idempotency keys a shard holds some 3,900, and rehashing it takes about a
 /// millisecond at most.
-const PARTS: usize = 256;
+const SHARDS: usize = 256;
 
-/// A hash table of indexes into a list, in [`PARTS`] shards. The caller computes the hashes, as for [`HashTable`].
+/// A hash table of indexes into a list, in [`SHARDS`] shards. The caller computes the hashes, as for [`HashTable`].
 #[derive(Debug)]
-pub(super) struct Table {
-    parts: Box<[HashTable<u32>; PARTS]>,
+pub(super) struct ShardedTable {
+    shards: Box<[HashTable<u32>; SHARDS]>,
     len: usize,
 }
 
-impl Table {
+impl ShardedTable {
     pub(super) fn new() -> Self {
         Self {
-            parts: Box::new(array::from_fn(|_| HashTable::new())),
+            shards: Box::new(array::from_fn(|_| HashTable::new())),
             len: 0,
         }
     }
@@ -31,13 +31,13 @@ impl Table {
 
     /// Returns the shard of the hash table to which a hash belongs. The shard is chosen by bits in the middle of the
     /// hash, because within a shard the lowest bits and the highest seven are used.
-    fn part_index(hash: u64) -> usize {
-        usize::try_from(hash >> 40).unwrap_or_default() % PARTS
+    fn shard_index(hash: u64) -> usize {
+        usize::try_from(hash >> 40).unwrap_or_default() % SHARDS
     }
 
     pub(super) fn find(&self, hash: u64, matches: impl FnMut(&u32) -> bool) -> Option<u32> {
-        self.parts
-            .get(Self::part_index(hash))?
+        self.shards
+            .get(Self::shard_index(hash))?
             .find(hash, matches)
             .copied()
     }
@@ -45,32 +45,33 @@ impl Table {
     /// Adds the index of a list's element that is not in the table yet. `rehash` returns the hash of the element with a
     /// given index, for when the table grows.
     pub(super) fn insert(&mut self, hash: u64, index: u32, rehash: impl Fn(&u32) -> u64) {
-        if let Some(part) = self.parts.get_mut(Self::part_index(hash)) {
-            part.insert_unique(hash, index, rehash);
+        if let Some(shard) = self.shards.get_mut(Self::shard_index(hash)) {
+            shard.insert_unique(hash, index, rehash);
             self.len += 1;
         }
     }
 
     pub(super) fn remove(&mut self, hash: u64, index: u32) {
-        let part = self.parts.get_mut(Self::part_index(hash));
-        if let Some(Ok(entry)) = part.map(|part| part.find_entry(hash, |other| *other == index)) {
+        let shard = self.shards.get_mut(Self::shard_index(hash));
+        if let Some(Ok(entry)) = shard.map(|shard| shard.find_entry(hash, |other| *other == index))
+        {
             entry.remove();
             self.len -= 1;
         }
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &u32> {
-        self.parts.iter().flat_map(HashTable::iter)
+        self.shards.iter().flat_map(HashTable::iter)
     }
 }
 
 /// A list that can only grow. It consists of chunks that never move, so that growing copies nothing.
 #[derive(Debug)]
-pub(super) struct Chunks<T> {
+pub(super) struct ChunkedVec<T> {
     chunks: Vec<Vec<T>>,
 }
 
-impl<T> Chunks<T> {
+impl<T> ChunkedVec<T> {
     /// Number of elements in a chunk. With idempotency keys of 104 bytes each, a chunk has 416 KiB.
     const LEN: usize = 4_096;
 
@@ -116,7 +117,7 @@ mod tests {
 
     #[test]
     fn finds_until_removed() {
-        let mut table = Table::new();
+        let mut table = ShardedTable::new();
         for index in 0..10_000 {
             table.insert(hash(index), index, |other| hash(*other));
         }
@@ -135,17 +136,17 @@ mod tests {
 
     #[test]
     fn parts_fill_evenly() {
-        let mut table = Table::new();
+        let mut table = ShardedTable::new();
         for index in 0..100_000 {
             table.insert(hash(index), index, |other| hash(*other));
         }
-        let most = table.parts.iter().map(HashTable::len).max().unwrap();
-        assert!(most < 2 * 100_000 / PARTS, "{most}");
+        let most = table.shards.iter().map(HashTable::len).max().unwrap();
+        assert!(most < 2 * 100_000 / SHARDS, "{most}");
     }
 
     #[test]
     fn chunks_number_elements_in_order() {
-        let mut chunks = Chunks::new();
+        let mut chunks = ChunkedVec::new();
         for number in 0..10_000_usize {
             assert_eq!(chunks.push(number), number);
         }

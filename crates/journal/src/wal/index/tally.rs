@@ -18,8 +18,8 @@ impl Ingestor {
 
     /// Returns whether the journal can forget the Ingestor. Its queue must be empty. It must also be either unused (no
     /// decision spec, no counts), or deleted and without dead letters.
-    pub(in crate::wal) fn is_gone(&self) -> bool {
-        let is_unused = self.in_force.is_none() && self.tally == Tally::default();
+    pub(in crate::wal) fn is_obsolete(&self) -> bool {
+        let is_unused = self.current_spec.is_none() && self.tally == Tally::default();
         self.queue.is_empty() && (is_unused || (self.is_deleted && self.letter_entries == 0))
     }
 }
@@ -27,7 +27,10 @@ impl Ingestor {
 impl Index {
     /// Returns the event counts of all Ingestors of which the journal keeps anything.
     pub(in crate::wal) fn tallies(&self) -> impl Iterator<Item = (IngestorUid, Tally)> {
-        let kept = self.ingestors.iter().filter(|ingestor| !ingestor.is_gone());
+        let kept = self
+            .ingestors
+            .iter()
+            .filter(|ingestor| !ingestor.is_obsolete());
         kept.map(|ingestor| (ingestor.uid.clone(), ingestor.current_tally()))
     }
 
@@ -38,12 +41,12 @@ impl Index {
         cursor: Cursor,
     ) -> (Cursor, Since<(IngestorUid, Option<Tally>)>) {
         let (cursor, since) = self.changed_tallies.since(cursor);
-        let Since::These(numbers) = since else {
+        let Since::These(ingestor_ids) = since else {
             return (cursor, Since::All);
         };
-        let changed = numbers.into_iter().filter_map(|number| {
-            let ingestor = self.ingestor(number)?;
-            let tally = (!ingestor.is_gone()).then(|| ingestor.current_tally());
+        let changed = ingestor_ids.into_iter().filter_map(|ingestor_id| {
+            let ingestor = self.ingestor(ingestor_id)?;
+            let tally = (!ingestor.is_obsolete()).then(|| ingestor.current_tally());
             Some((ingestor.uid.clone(), tally))
         });
         (cursor, Since::These(changed.collect()))
@@ -51,8 +54,8 @@ impl Index {
 }
 
 /// Adds one event's outcome, and the outcomes of the items into which it was split, to an Ingestor's counts.
-pub(super) fn count_end(tally: &mut Tally, end: End, items: &Items) {
-    match end {
+pub(super) fn count_outcome(tally: &mut Tally, outcome: End, items: &Items) {
+    match outcome {
         End::Filtered => tally.filtered += 1,
         End::Deduplicated => tally.deduplicated += 1,
         End::Observed => tally.observed += 1,
@@ -68,8 +71,8 @@ pub(super) fn count_end(tally: &mut Tally, end: End, items: &Items) {
 /// missing events, which count as `damaged`.
 pub(super) fn reconcile_after_loss(tally: &mut Tally, backlog: u64) -> u64 {
     let accepted = tally.requests + tally.replays;
-    let ends = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
-    let accounted = ends + tally.damaged + backlog;
+    let outcomes = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
+    let accounted = outcomes + tally.damaged + backlog;
     if accepted >= accounted {
         tally.damaged += accepted - accounted;
         return accepted - accounted;
@@ -99,7 +102,7 @@ mod tests {
     use super::*;
     use crate::wal::{
         Options,
-        entry::{PlainEnd, StoredOrigin, single_item},
+        entry::{OutcomeSummary, StoredOrigin, single_item_counts},
         format::EntryLocation,
         index::NewRecord,
     };
@@ -116,13 +119,13 @@ mod tests {
                 len: 100,
                 ..EntryLocation::default()
             };
-            let ingestor = index.number_by_name(&random.random_range(0..30).to_string());
+            let ingestor = index.intern_uid(&random.random_range(0..30).to_string());
             let spec = SpecDigest([u8::try_from(ingestor).unwrap(); 32]);
             match random.random_range(0..8) {
-                0 => index.forget(ingestor, Millis(0)),
+                0 => index.mark_deleted(ingestor, Millis(0)),
                 1 => {
                     index.put_spec(ingestor, spec, "text".into(), location, Millis(0));
-                    index.set_in_force(ingestor, Some(spec), Millis(0));
+                    index.set_current_spec(ingestor, Some(spec), Millis(0));
                 }
                 2..5 => {
                     index.add_record(&NewRecord {
@@ -133,7 +136,7 @@ mod tests {
                         origin: StoredOrigin::Request,
                         key: None,
                         location,
-                        is_carried: false,
+                        is_copy: false,
                     });
                     unfinished.push((ingestor, position));
                 }
@@ -142,13 +145,13 @@ mod tests {
                     let (ingestor, position) =
                         unfinished.swap_remove(random.random_range(0..unfinished.len()));
                     let end = End::Observed;
-                    let items = single_item(end);
-                    let ended = PlainEnd {
+                    let items = single_item_counts(end);
+                    let ended = OutcomeSummary {
                         position,
                         end,
                         items,
                     };
-                    assert!(index.end_record(ingestor, &ended));
+                    assert!(index.finish_record(ingestor, &ended));
                 }
             }
             if position % 5 > 0 {

@@ -25,7 +25,7 @@ struct Identity {
 
 impl Tenants {
     /// Adds an Ingestor to its tenant: the namespace in the JSON of its decision spec. Ignores a spec without one.
-    pub(super) fn join(&mut self, ingestor: u32, spec_text: &str) {
+    pub(super) fn add_ingestor(&mut self, ingestor: u32, spec_text: &str) {
         if self.by_ingestor.contains_key(&ingestor) {
             return;
         }
@@ -76,15 +76,15 @@ mod tests {
     fn ingestors_are_grouped_by_namespace() {
         let mut tenants = Tenants::default();
         for (ingestor, namespace) in [(0, "a"), (1, "b"), (2, "a"), (0, "b")] {
-            tenants.join(ingestor, &text(namespace));
+            tenants.add_ingestor(ingestor, &text(namespace));
         }
-        tenants.join(3, "{}");
+        tenants.add_ingestor(3, "{}");
         assert_eq!(tenants.in_same_tenant(0), [0, 2]);
         assert!(tenants.in_same_tenant(3).is_empty());
         assert_eq!(tenants.len(), 2);
         tenants.retain(|ingestor| ingestor != 1);
         assert_eq!((tenants.len(), tenants.tenant_of(1)), (1, None));
-        tenants.join(4, &text("b"));
+        tenants.add_ingestor(4, &text("b"));
         assert_eq!(tenants.in_same_tenant(4), [4]);
     }
 }

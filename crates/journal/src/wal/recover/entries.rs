@@ -1,15 +1,15 @@
 //! Applies the journal's entries to the index while the journal is read at start.
 
 use crate::wal::{
-    entry::{self, LetterEntry},
-    format::{EntryHeader, EntryLocation, Kind},
-    index::{self, Index, Letters, NewRecord, RecordKey, keys::NewKey},
+    entry::{self, DeadLetterEntry},
+    format::{EntryHeader, EntryKind, EntryLocation},
+    index::{self, DeadLetters, Index, NewRecord, RecordKey, keys::NewKey},
 };
 use base::{Millis, SpecDigest};
 
 /// Applies an entry of the journal to the index. Returns `None` if its checksum is right but its content can't be
 /// understood.
-pub(super) fn apply(
+pub(super) fn apply_entry(
     index: &mut Index,
     header: &EntryHeader,
     location: EntryLocation,
@@ -17,14 +17,14 @@ pub(super) fn apply(
     now: Millis,
 ) -> Option<()> {
     match header.kind {
-        Kind::Event | Kind::CarriedEvent => {
+        EntryKind::Event | EntryKind::CopiedEvent => {
             let head = entry::read_event_head(payload)?;
-            let ingestor = index.number_by_name(head.ingestor);
+            let ingestor = index.intern_uid(head.ingestor);
             let key = head.key.map(|(hash, window_ms)| RecordKey {
                 hash,
                 window_ms,
-                payload: digest_prefix(&head.payload.0),
-                compact_bytes: index::key_size(head.ingestor, head.event_id),
+                digest_prefix: digest_prefix(&head.payload_digest.0),
+                disk_bytes: index::key_disk_bytes(head.ingestor, head.event_id),
             });
             index.add_record(&NewRecord {
                 position: header.position,
@@ -34,55 +34,55 @@ pub(super) fn apply(
                 origin: head.origin,
                 key,
                 location,
-                is_carried: header.kind == Kind::CarriedEvent,
+                is_copy: header.kind == EntryKind::CopiedEvent,
             });
         }
-        Kind::Spec => {
+        EntryKind::Spec => {
             let (ingestor, text) = entry::read_spec(payload)?;
-            let number = index.number_by_name(ingestor);
+            let ingestor_id = index.intern_uid(ingestor);
             let digest = SpecDigest::of(text);
-            index.put_spec(number, digest, text.into(), location, now);
+            index.put_spec(ingestor_id, digest, text.into(), location, now);
             if header.position == SPEC_IN_FORCE {
-                index.set_in_force(number, Some(digest), now);
+                index.set_current_spec(ingestor_id, Some(digest), now);
             }
         }
-        Kind::Commit => {
-            let (ingestor, epoch, ends) = entry::read_commit(payload)?;
-            let number = index.number_by_name(ingestor);
-            if index.check_commit(number, epoch).is_ok() {
-                for ended in &ends {
-                    index.recover_end(number, ended);
+        EntryKind::Commit => {
+            let (ingestor, epoch, outcomes) = entry::read_commit(payload)?;
+            let ingestor_id = index.intern_uid(ingestor);
+            if index.check_commit(ingestor_id, epoch).is_ok() {
+                for outcome in &outcomes {
+                    index.recover_outcome(ingestor_id, outcome);
                 }
             }
         }
-        Kind::Epochs => {
-            let (holder, epoch, buckets) = entry::read_epochs(payload)?;
+        EntryKind::Claim => {
+            let (holder, epoch, buckets) = entry::read_claim(payload)?;
             // Refusals are ignored: the same claims were refused when the entry was written.
             drop(index.claim(&holder, epoch, &buckets));
         }
-        Kind::Key => {
+        EntryKind::Key => {
             let key = entry::read_key(payload)?;
-            let ingestor = index.number_by_name(key.ingestor);
+            let ingestor = index.intern_uid(key.ingestor);
             index.add_key(&NewKey {
                 hash: key.hash,
-                payload: digest_prefix(&key.payload.0),
+                digest_prefix: digest_prefix(&key.payload_digest.0),
                 position: header.position,
                 accepted_at: key.accepted_at,
                 window_ms: key.window_ms,
                 ingestor,
                 location,
-                compact_bytes: index::key_size(key.ingestor, key.event_id),
-                end: key.end,
+                disk_bytes: index::key_disk_bytes(key.ingestor, key.event_id),
+                outcome: key.outcome,
             });
         }
-        Kind::Letter => {
-            let letter = entry::read_letter(payload)?;
-            apply_letter(index, header.position, location, &letter)?;
+        EntryKind::DeadLetters => {
+            let letter = entry::read_dead_letters(payload)?;
+            apply_dead_letters(index, header.position, location, &letter)?;
         }
-        Kind::Tally => index.restore_snapshot(&entry::read_snapshot(payload)?, now),
-        Kind::Forget => {
-            let number = index.number_by_name(entry::read_forget(payload)?);
-            index.forget(number, now);
+        EntryKind::Snapshot => index.restore_snapshot(&entry::read_snapshot(payload)?, now),
+        EntryKind::Deletion => {
+            let ingestor_id = index.intern_uid(entry::read_deletion(payload)?);
+            index.mark_deleted(ingestor_id, now);
         }
     }
     Some(())
@@ -95,38 +95,38 @@ pub(in crate::wal) const SPEC_IN_FORCE: u64 = 1;
 
 /// Applies an entry with an event's dead letters during recovery. Also applies the event's outcome, unless the entry is
 /// a copy that trimming made (it has no epoch).
-fn apply_letter(
+fn apply_dead_letters(
     index: &mut Index,
     position: u64,
     location: EntryLocation,
-    letter: &LetterEntry<'_>,
+    stored: &DeadLetterEntry<'_>,
 ) -> Option<()> {
-    let head = entry::read_event_head(letter.event)?;
-    let ingestor = index.number_by_name(head.ingestor);
-    if let Some(epoch) = letter.epoch {
-        let ended = entry::PlainEnd {
+    let head = entry::read_event_head(stored.event)?;
+    let ingestor = index.intern_uid(head.ingestor);
+    if let Some(epoch) = stored.epoch {
+        let outcome = entry::OutcomeSummary {
             position,
-            end: letter.end,
-            items: letter.items,
+            end: stored.outcome,
+            items: stored.items,
         };
         if index.check_commit(ingestor, epoch).is_err() {
             // The core had lost the bucket. This commit was refused when it was written, too.
             return Some(());
         }
-        index.recover_end(ingestor, &ended);
+        index.recover_outcome(ingestor, &outcome);
     }
-    let items = letter
+    let items = stored
         .letters
         .iter()
         .map(|(letter, replayed)| (letter.index, *replayed))
         .collect();
-    index.add_letters(
+    index.add_dead_letters(
         position,
-        Letters {
+        DeadLetters {
             location,
-            failed_at: letter.failed_at,
+            failed_at: stored.failed_at,
             ingestor,
-            items,
+            replayed_by_item: items,
             replay_of: head.origin.replayed_position(),
         },
     );

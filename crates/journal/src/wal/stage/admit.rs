@@ -3,14 +3,14 @@
 
 use std::{cell::Cell, sync::Arc};
 
-use super::{Effect, Op, State};
+use super::{Effect, StagedEntry, State};
 use crate::{
     AppendError,
     wal::{
         commit_result::CommitResult,
         engine::Engine,
         entry::{self, Headers, StoredOrigin},
-        format::{ENTRY_HEADER, EntryHeader, EntryLocation, Kind},
+        format::{ENTRY_HEADER_LEN, EntryHeader, EntryKind, EntryLocation},
         index::{self, NewRecord, RecordKey, Spec, keys::KeySlot, to_u64},
         recover::digest_prefix,
     },
@@ -27,7 +27,7 @@ thread_local! {
 
 /// An event that is ready for the next group commit: encoded and checksummed without holding the journal's lock.
 #[derive(Debug)]
-pub(in crate::wal) struct Prepared {
+pub(in crate::wal) struct EncodedEvent {
     ingestor: IngestorUid,
     spec: SpecDigest,
     accepted_at: Millis,
@@ -52,18 +52,21 @@ pub(in crate::wal) enum Admission {
     },
 }
 
-impl Prepared {
+impl EncodedEvent {
     /// Encodes an event with `headers` instead of its own, so that a request's headers needn't be copied into the event
     /// first. With `force`, the replay of an already replayed dead letter is allowed.
     pub(in crate::wal) fn new<'a>(
         event: &Event,
         headers: impl Headers<'a>,
         force: bool,
-        limit: usize,
+        max_bytes: usize,
     ) -> Result<Self, AppendError> {
         let size = entry::event_size(event, headers.clone());
-        if size > limit {
-            return Err(AppendError::TooLarge { size, limit });
+        if size > max_bytes {
+            return Err(AppendError::TooLarge {
+                size,
+                limit: max_bytes,
+            });
         }
         let mut payload = BUFFER.take();
         payload.clear();
@@ -80,8 +83,8 @@ impl Prepared {
             key: event.key.as_ref().map(|key| RecordKey {
                 hash: key.hash,
                 window_ms: entry::window_millis(key),
-                payload: digest_prefix(&event.payload.0),
-                compact_bytes: index::key_size(&event.ingestor.0, &event.event_id),
+                digest_prefix: digest_prefix(&event.payload.0),
+                disk_bytes: index::key_disk_bytes(&event.ingestor.0, &event.event_id),
             }),
             crc: crc32c::crc32c(&payload),
             payload,
@@ -90,12 +93,12 @@ impl Prepared {
     }
 }
 
-impl Drop for Prepared {
+impl Drop for EncodedEvent {
     fn drop(&mut self) {
         let buffer = std::mem::take(&mut self.payload);
         if buffer.capacity() <= MAX_SPARE_BUFFER {
             // `try_with` fails only while the thread exits. The buffer is then freed instead of reused.
-            let _ended = BUFFER.try_with(|spare| spare.set(buffer));
+            let _ignored = BUFFER.try_with(|spare| spare.set(buffer));
         }
     }
 }
@@ -103,72 +106,75 @@ impl Drop for Prepared {
 impl Engine {
     /// Adds an event to the next group commit. It isn't added if its idempotency key came before, if the journal
     /// doesn't have its decision spec, or if there is no room for it.
-    pub(in crate::wal) fn admit(&self, prepared: &Prepared) -> Result<Admission, AppendError> {
-        let len = prepared.payload.len() + ENTRY_HEADER;
+    pub(in crate::wal) fn admit(&self, encoded: &EncodedEvent) -> Result<Admission, AppendError> {
+        let len = encoded.payload.len() + ENTRY_HEADER_LEN;
         let mut guard = self.state();
         let state = &mut *guard;
         state.check_accepting()?;
-        let ingestor = state.index.number_or_insert(&prepared.ingestor);
-        if let Some(key) = &prepared.key {
+        let ingestor = state.index.intern_ingestor(&encoded.ingestor);
+        if let Some(key) = &encoded.key {
             let keys = &state.index.keys;
-            if let Some(slot) = keys.get(ingestor, &key.hash, prepared.accepted_at) {
+            if let Some(slot) = keys.get(ingestor, &key.hash, encoded.accepted_at) {
                 return Ok(Admission::KnownKey {
                     slot: *slot,
-                    is_same_payload: slot.payload == key.payload,
+                    is_same_payload: slot.digest_prefix == key.digest_prefix,
                 });
             }
             if let Some(commit) = state.pending_keys.get(&(ingestor, key.hash)) {
                 return Ok(Admission::RetryAfter(Arc::clone(commit)));
             }
         }
-        if !state.index.spec(&prepared.spec).is_some_and(Spec::has_text) {
-            return Err(AppendError::UnknownSpec(prepared.spec));
+        if !state.index.spec(&encoded.spec).is_some_and(Spec::has_text) {
+            return Err(AppendError::UnknownSpec(encoded.spec));
         }
-        if let StoredOrigin::Replay(letter) = prepared.origin
-            && !prepared.force
+        if let StoredOrigin::Replay(letter) = encoded.origin
+            && !encoded.force
             && (state.pending_replays.contains(&letter) || state.index.is_replayed(letter))
         {
             return Err(AppendError::AlreadyReplayed);
         }
-        if state.staged.events.bytes.len() + len > self.options.stage_bytes()
-            && !state.staged.events.ops.is_empty()
+        if state.staged.events.bytes.len() + len > self.options.max_staged_bytes()
+            && !state.staged.events.entries.is_empty()
         {
             let commit = Arc::clone(&state.staged.events_result);
             return Ok(Admission::RetryAfter(commit));
         }
-        if state.used_share(ingestor) + to_u64(len) > self.options.share_bytes {
+        if state.backlog_bytes(ingestor) + to_u64(len) > self.options.share_bytes {
             return Err(AppendError::ShareFull);
         }
-        let room = self.room_bytes(state);
-        if to_u64(len) > room {
+        let free_bytes = self.free_bytes(state);
+        if to_u64(len) > free_bytes {
             return Err(AppendError::Full);
         }
-        if self.is_reserved_for_others(state, ingestor, room) {
+        if self.is_reserved_for_others(state, ingestor, free_bytes) {
             return Err(AppendError::ShareFull);
         }
-        let staged = self.stage_event(state, prepared, ingestor);
+        let staged = self.stage_event(state, encoded, ingestor);
         self.wake_committer(state);
         Ok(staged)
     }
 
     /// Returns whether an event's idempotency key is remembered, or its event is being written.
-    pub(in crate::wal) fn remembers(
+    pub(in crate::wal) fn knows_key(
         &self,
         ingestor: &IngestorUid,
         key: &KeyHash,
         now: Millis,
     ) -> bool {
         let state = self.state();
-        let known = state.index.number_of(ingestor);
-        known.is_some_and(|number| {
-            state.index.keys.get(number, key, now).is_some()
-                || state.pending_keys.contains_key(&(number, *key))
+        let known = state.index.ingestor_id(ingestor);
+        known.is_some_and(|ingestor_id| {
+            state.index.keys.get(ingestor_id, key, now).is_some()
+                || state.pending_keys.contains_key(&(ingestor_id, *key))
         })
     }
 
     /// Returns how many more bytes of events fit into the journal, under its limits for live data and for disk usage.
-    pub(in crate::wal) fn room_bytes(&self, state: &State) -> u64 {
-        let live = self.options.live_limit().saturating_sub(state.live_bytes());
+    pub(in crate::wal) fn free_bytes(&self, state: &State) -> u64 {
+        let live = self
+            .options
+            .max_live_bytes()
+            .saturating_sub(state.live_bytes());
         let disk = self.options.total_bytes.saturating_sub(state.disk_bytes());
         live.min(disk).saturating_sub(state.pending_total_bytes)
     }
@@ -180,46 +186,50 @@ impl Engine {
         &self,
         state: &State,
         ingestor: u32,
-        room: u64,
+        free_bytes: u64,
     ) -> bool {
-        let limit = self.options.live_limit();
+        let limit = self.options.max_live_bytes();
         let tenants = &state.index.tenants;
-        if room >= limit / 8 || tenants.len() < 2 {
+        if free_bytes >= limit / 8 || tenants.len() < 2 {
             return false;
         }
-        let siblings = tenants.in_same_tenant(ingestor).iter();
-        let used: u64 = siblings.map(|number| state.used_share(*number)).sum();
+        let tenant_ingestors = tenants.in_same_tenant(ingestor).iter();
+        let used: u64 = tenant_ingestors
+            .map(|ingestor_id| state.backlog_bytes(*ingestor_id))
+            .sum();
         used > limit / to_u64(tenants.len())
     }
 
     /// Gives an event its position, and adds it to the next group commit. Its room, its idempotency key and the dead
     /// letter that it replays are reserved until that commit ends.
-    fn stage_event(&self, state: &mut State, prepared: &Prepared, ingestor: u32) -> Admission {
+    fn stage_event(&self, state: &mut State, encoded: &EncodedEvent, ingestor: u32) -> Admission {
         let position = state.next_position;
         state.next_position += 1;
         let header = EntryHeader {
-            len: u32::try_from(prepared.payload.len()).unwrap_or(u32::MAX),
-            kind: Kind::Event,
+            len: u32::try_from(encoded.payload.len()).unwrap_or(u32::MAX),
+            kind: EntryKind::Event,
             position,
-            payload_crc: prepared.crc,
+            payload_crc: encoded.crc,
         };
         let events = &mut state.staged.events;
         let offset = events.next_offset();
-        events.bytes.extend_from_slice(&header.encode(self.seed));
-        events.bytes.extend_from_slice(&prepared.payload);
+        events
+            .bytes
+            .extend_from_slice(&header.encode(self.crc_seed));
+        events.bytes.extend_from_slice(&encoded.payload);
         let len = u32::try_from(events.bytes.len() - offset).unwrap_or(u32::MAX);
         let record = NewRecord {
             position,
             ingestor,
-            spec: prepared.spec,
-            accepted_at: prepared.accepted_at,
-            origin: prepared.origin,
-            key: prepared.key,
+            spec: encoded.spec,
+            accepted_at: encoded.accepted_at,
+            origin: encoded.origin,
+            key: encoded.key,
             // Known only once the event is written.
             location: EntryLocation::default(),
-            is_carried: false,
+            is_copy: false,
         };
-        events.ops.push(Op {
+        events.entries.push(StagedEntry {
             offset,
             len,
             effect: Effect::Event(record),
@@ -227,21 +237,21 @@ impl Engine {
         *state.pending_bytes.entry(ingestor).or_default() += u64::from(len);
         state.pending_total_bytes += u64::from(len);
         let commit = Arc::clone(&state.staged.events_result);
-        if let Some(key) = &prepared.key {
+        if let Some(key) = &encoded.key {
             let key = (ingestor, key.hash);
             state.pending_keys.insert(key, Arc::clone(&commit));
         }
-        if let StoredOrigin::Replay(letter) = prepared.origin {
+        if let StoredOrigin::Replay(letter) = encoded.origin {
             state.pending_replays.insert(letter);
         }
         Admission::Staged(commit, self.record_id(position))
     }
 
     /// Adds a control entry (any kind but an event) to the next group commit, and returns a handle to await the commit.
-    pub(in crate::wal) fn stage(
+    pub(in crate::wal) fn stage_control(
         &self,
         state: &mut State,
-        kind: Kind,
+        kind: EntryKind,
         position: u64,
         payload: &[u8],
         effect: Effect,

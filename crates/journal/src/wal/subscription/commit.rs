@@ -9,9 +9,9 @@ use crate::{
     Ended, Subscription as _, SubscriptionError,
     wal::{
         commit_result::CommitResult,
-        entry::{self, LetterEntry},
-        format::Kind,
-        read::{Entry, read_off_thread},
+        entry::{self, DeadLetterEntry},
+        format::EntryKind,
+        read::{ReadResult, read_entries},
         stage::Effect,
     },
 };
@@ -28,32 +28,35 @@ enum Staging {
 
 impl WalSubscription {
     /// Stores outcomes of events durably. Each outcome with dead letters gets its own entry, and the others share one.
-    pub(super) async fn commit_ends(
+    pub(super) async fn commit_outcomes(
         &self,
         ingestor: IngestorUid,
-        ends: Vec<Ended>,
+        outcomes: Vec<Ended>,
     ) -> Result<(), SubscriptionError> {
-        let (plain, with_letters): (Vec<Ended>, Vec<Ended>) =
-            ends.into_iter().partition(|ended| ended.letters.is_empty());
-        for ended in with_letters {
-            self.commit_letter(&ingestor, ended).await?;
+        let (without_letters, with_letters): (Vec<Ended>, Vec<Ended>) = outcomes
+            .into_iter()
+            .partition(|outcome| outcome.letters.is_empty());
+        for outcome in with_letters {
+            self.commit_dead_letters(&ingestor, outcome).await?;
         }
-        self.commit_with(&ingestor, || self.stage_ends(&ingestor, &plain))
-            .await
+        self.stage_and_wait(&ingestor, || {
+            self.stage_outcomes(&ingestor, &without_letters)
+        })
+        .await
     }
 
     /// Calls `stage` to add outcomes to the next group commit, and waits until they are durable. Retries a fenced
     /// commit if this core still holds the bucket: it has then claimed the bucket again under a higher epoch.
-    async fn commit_with(
+    async fn stage_and_wait(
         &self,
         ingestor: &IngestorUid,
         stage: impl Fn() -> Result<Staging, SubscriptionError>,
     ) -> Result<(), SubscriptionError> {
-        let lost = |_dropped| SubscriptionError::Disk("the commit was lost".to_owned());
+        let dropped_error = |_dropped| SubscriptionError::Disk("the commit was lost".to_owned());
         loop {
             match stage()? {
                 Staging::Nothing => return Ok(()),
-                Staging::Staged(answer) => match answer.await.map_err(lost)? {
+                Staging::Staged(answer) => match answer.await.map_err(dropped_error)? {
                     Err(SubscriptionError::Fenced(_))
                         if self.epoch(Bucket::of(ingestor)).is_some() => {}
                     result => return result,
@@ -65,117 +68,124 @@ impl WalSubscription {
     }
 
     /// Adds the outcomes of processed events to the next group commit, unless the journal has one for them already.
-    fn stage_ends(
+    fn stage_outcomes(
         &self,
         ingestor: &IngestorUid,
-        ends: &[Ended],
+        outcomes: &[Ended],
     ) -> Result<Staging, SubscriptionError> {
         let mut state = self.engine.state();
         let claimed = self.claimed_queue(&state, ingestor)?;
-        let Some(number) = claimed.number else {
+        let Some(ingestor_id) = claimed.ingestor_id else {
             return Ok(Staging::Nothing);
         };
-        if let Some(commit) = state.pending_end(ends) {
+        if let Some(commit) = state.conflicting_commit(outcomes) {
             return Ok(Staging::RetryAfter(commit));
         }
         let mut seen = HashSet::new();
-        let is_new = |ended: &&Ended| {
-            let position = ended.position.0;
-            state.index.queued(number, position).is_some() && seen.insert(position)
+        let is_new = |outcome: &&Ended| {
+            let position = outcome.position.0;
+            state.index.queued_event(ingestor_id, position).is_some() && seen.insert(position)
         };
-        let ends: Vec<Ended> = ends.iter().filter(is_new).cloned().collect();
-        if ends.is_empty() {
+        let outcomes: Vec<Ended> = outcomes.iter().filter(is_new).cloned().collect();
+        if outcomes.is_empty() {
             return Ok(Staging::Nothing);
         }
-        state.reserve_ends(&ends);
-        let mut payload = Vec::with_capacity(64 + 32 * ends.len());
-        entry::put_commit(&mut payload, ingestor, claimed.epoch, ends.iter());
+        state.reserve_outcomes(&outcomes);
+        let mut payload = Vec::with_capacity(64 + 32 * outcomes.len());
+        entry::put_commit(&mut payload, ingestor, claimed.epoch, outcomes.iter());
         let (reply, answer) = oneshot::channel();
         let effect = Effect::Commit {
-            ingestor: number,
+            ingestor: ingestor_id,
             epoch: claimed.epoch,
-            ends,
+            outcomes,
             reply,
         };
         self.engine
-            .stage(&mut state, Kind::Commit, 0, &payload, effect);
+            .stage_control(&mut state, EntryKind::Commit, 0, &payload, effect);
         Ok(Staging::Staged(answer))
     }
 
     /// Stores the outcome of one event, its dead letters and the event itself as one entry.
-    async fn commit_letter(
+    async fn commit_dead_letters(
         &self,
         ingestor: &IngestorUid,
-        ended: Ended,
+        outcome: Ended,
     ) -> Result<(), SubscriptionError> {
-        let position = ended.position.0;
-        let (number, source) = {
+        let position = outcome.position.0;
+        let (ingestor_id, source) = {
             let state = self.engine.state();
-            let Some(number) = self.claimed_queue(&state, ingestor)?.number else {
+            let Some(ingestor_id) = self.claimed_queue(&state, ingestor)?.ingestor_id else {
                 return Ok(());
             };
-            let Some(slot) = state.index.queued(number, position) else {
+            let Some(slot) = state.index.queued_event(ingestor_id, position) else {
                 return Ok(());
             };
-            (number, state.entry_source(slot.location))
+            (ingestor_id, state.entry_source(slot.location))
         };
-        let event = match read_off_thread(vec![source], self.engine.seed).await.pop() {
-            Some(Entry::Payload(_, payload)) => payload,
-            Some(Entry::Failed(error)) => return Err(SubscriptionError::Disk(error.to_string())),
-            Some(Entry::Damaged) | None => {
-                if self.engine.confirm_damaged(number, position) {
+        let event = match read_entries(vec![source], self.engine.crc_seed).await.pop() {
+            Some(ReadResult::Payload(_, payload)) => payload,
+            Some(ReadResult::Failed(error)) => {
+                return Err(SubscriptionError::Disk(error.to_string()));
+            }
+            Some(ReadResult::Damaged) | None => {
+                if self.engine.confirm_damaged(ingestor_id, position) {
                     return Ok(());
                 }
                 return Err(SubscriptionError::Disk(FLAKY_READ.to_owned()));
             }
         };
-        let stage = || self.stage_letter(ingestor, number, &ended, &event);
-        self.commit_with(ingestor, stage).await
+        let stage = || self.stage_dead_letters(ingestor, ingestor_id, &outcome, &event);
+        self.stage_and_wait(ingestor, stage).await
     }
 
     /// Adds an outcome with its dead letters and the encoded `event` to the next group commit, unless the event has an
     /// outcome already.
-    fn stage_letter(
+    fn stage_dead_letters(
         &self,
         ingestor: &IngestorUid,
-        number: u32,
-        ended: &Ended,
+        ingestor_id: u32,
+        outcome: &Ended,
         event: &[u8],
     ) -> Result<Staging, SubscriptionError> {
-        let position = ended.position.0;
+        let position = outcome.position.0;
         let mut state = self.engine.state();
         let claimed = self.claimed_queue(&state, ingestor)?;
-        if let Some(commit) = state.pending_end(slice::from_ref(ended)) {
+        if let Some(commit) = state.conflicting_commit(slice::from_ref(outcome)) {
             return Ok(Staging::RetryAfter(commit));
         }
-        if state.index.queued(number, position).is_none() {
+        if state.index.queued_event(ingestor_id, position).is_none() {
             return Ok(Staging::Nothing);
         }
-        state.reserve_ends(slice::from_ref(ended));
+        state.reserve_outcomes(slice::from_ref(outcome));
         let failed_at = self.engine.clock.now();
-        let letters = ended.letters.iter().map(|letter| (letter.clone(), false));
-        let entry = LetterEntry {
+        let letters = outcome.letters.iter().map(|letter| (letter.clone(), false));
+        let entry = DeadLetterEntry {
             epoch: Some(claimed.epoch),
-            end: ended.end,
-            items: ended.items,
+            outcome: outcome.end,
+            items: outcome.items,
             failed_at,
             letters: letters.collect(),
             event,
         };
         let mut payload = Vec::with_capacity(event.len() + 1024);
-        entry::put_letter(&mut payload, &entry);
+        entry::put_dead_letters(&mut payload, &entry);
         let (reply, answer) = oneshot::channel();
-        let effect = Effect::Letter {
-            ingestor: number,
+        let effect = Effect::DeadLetters {
+            ingestor: ingestor_id,
             epoch: claimed.epoch,
-            ended: Box::new(ended.clone()),
+            outcome: Box::new(outcome.clone()),
             replay_of: entry::read_event_head(event)
                 .and_then(|head| head.origin.replayed_position()),
             failed_at,
             reply,
         };
-        self.engine
-            .stage(&mut state, Kind::Letter, position, &payload, effect);
+        self.engine.stage_control(
+            &mut state,
+            EntryKind::DeadLetters,
+            position,
+            &payload,
+            effect,
+        );
         Ok(Staging::Staged(answer))
     }
 }

@@ -100,8 +100,8 @@ fn headers(root: &Value, pointer: &str) -> Option<Vec<(String, String)>> {
     match request.get("headers") {
         Some(Value::Object(fields)) => {
             let header = |(name, value): (&String, &Value)| {
-                let single = std::slice::from_ref(value);
-                let values = value.as_array().map_or(single, Vec::as_slice);
+                let one_value = std::slice::from_ref(value);
+                let values = value.as_array().map_or(one_value, Vec::as_slice);
                 let values: Vec<_> = values.iter().filter_map(text).collect();
                 let name = name.clone();
                 values.into_iter().map(move |value| (name.clone(), value))

@@ -10,7 +10,7 @@ use super::{
         CALL_TIMEOUT,
         answers::{Answer, PartialFetch},
     },
-    Inner, stopped_error,
+    Connection, stopped_error,
 };
 use crate::{
     FETCH_BYTES, FETCH_RECORDS, codec,
@@ -20,7 +20,7 @@ use crate::{
 use base::{IngestorUid, Millis, Position, SpecDigest};
 use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, SubscriptionError};
 
-impl Inner {
+impl Connection {
     /// Sends a request to the gateway, and waits for the answer. `make_request` builds the request from its call id.
     /// `fetch` is given only for fetches, and collects their events from several messages.
     pub(super) async fn call(
@@ -35,13 +35,16 @@ impl Inner {
                 let why = "there is no connection to the gateway".to_owned();
                 return Err(SubscriptionError::Unreachable(why));
             };
-            let call = state.pending.register(reply, fetch);
+            let call = state.pending_calls.register(reply, fetch);
             if !outbox.try_push(make_request(call)) {
-                state.pending.forget(call);
+                state.pending_calls.forget(call);
                 let why = "the gateway takes nothing".to_owned();
                 return Err(SubscriptionError::Unreachable(why));
             }
-            CallGuard { inner: self, call }
+            CallGuard {
+                connection: self,
+                call_id: call,
+            }
         };
         let answer = tokio::time::timeout(CALL_TIMEOUT, answer).await;
         drop(guard);
@@ -64,7 +67,7 @@ impl Inner {
         match error {
             SubscriptionError::Fenced(fenced)
                 if fenced.holder == self.holder
-                    && self.state.lock().buckets.contains_key(&fenced.bucket) =>
+                    && self.state.lock().held_buckets.contains_key(&fenced.bucket) =>
             {
                 let why = format!("the bucket rises to epoch {}", fenced.epoch.0);
                 SubscriptionError::Unreachable(why)
@@ -130,22 +133,22 @@ impl Inner {
     pub(super) async fn commit(
         &self,
         ingestor: IngestorUid,
-        ends: Vec<Ended>,
+        outcomes: Vec<Ended>,
     ) -> Result<(), SubscriptionError> {
         self.state.lock().ensure_not_lost(&ingestor)?;
-        let mut lists = split::split_ends(ends);
-        if lists.is_empty() {
+        let mut chunks = split::split_outcomes(outcomes);
+        if chunks.is_empty() {
             // Send an empty commit all the same, because it tells whether the bucket is still held.
-            lists.push(Vec::new());
+            chunks.push(Vec::new());
         }
-        for ends in lists {
+        for outcomes in chunks {
             let _permit = self.call_permits.acquire().await.ok();
             let ingestor = ingestor.0.as_ref().to_owned();
             let answer = self.call(None, |call| {
                 CoreMessage::Commit(pb::Commit {
                     call,
                     ingestor,
-                    ends,
+                    ends: outcomes,
                 })
             });
             if !matches!(answer.await?, Answer::Committed) {
@@ -195,12 +198,12 @@ impl Inner {
     /// Waits until Ingestors have new events, and returns them. Fails once for each bucket that was lost.
     pub(super) async fn ready(&self) -> Result<Vec<IngestorUid>, SubscriptionError> {
         loop {
-            let notified = self.news.notified();
+            let notified = self.state_changed.notified();
             tokio::pin!(notified);
             // Register before checking the state, so that no notification is missed.
             notified.as_mut().enable();
-            if let Some(news) = self.state.lock().take_news() {
-                return news;
+            if let Some(result) = self.state.lock().take_ready() {
+                return result;
             }
             notified.await;
         }
@@ -213,12 +216,16 @@ fn wrong_answer() -> SubscriptionError {
 
 /// Guard that removes a request from those that wait for the gateway's answer, also when the caller gave up.
 struct CallGuard<'a> {
-    inner: &'a Inner,
-    call: u64,
+    connection: &'a Connection,
+    call_id: u64,
 }
 
 impl Drop for CallGuard<'_> {
     fn drop(&mut self) {
-        self.inner.state.lock().pending.forget(self.call);
+        self.connection
+            .state
+            .lock()
+            .pending_calls
+            .forget(self.call_id);
     }
 }

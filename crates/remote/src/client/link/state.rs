@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use super::super::{
     answers::{Answer, PendingCalls},
-    queue::Queue,
+    queue::SendQueue,
 };
 use crate::{
     codec::{self, Malformed},
@@ -20,19 +20,19 @@ use journal::{Fenced, SubscriptionError};
 
 #[derive(Debug, Default)]
 pub(super) struct State {
-    pub(super) buckets: BTreeMap<Bucket, Epoch>,
+    pub(super) held_buckets: BTreeMap<Bucket, Epoch>,
     /// Buckets that other cores own, with their owners, as far as the gateway has reported them.
     pub(super) owned_by_others: BTreeMap<Bucket, Fenced>,
     pub(super) lost_buckets: VecDeque<Fenced>,
     /// Ingestors with new events that the core hasn't been told about yet. It is told about an Ingestor only when
     /// the gateway has confirmed it as the owner of the Ingestor's bucket.
-    pub(super) dirty_queues: BTreeSet<IngestorUid>,
-    pub(super) pending: PendingCalls,
+    pub(super) ready_ingestors: BTreeSet<IngestorUid>,
+    pub(super) pending_calls: PendingCalls,
     /// Queue of messages to the gateway. `None`: there is no connection on which it has confirmed the core's buckets.
-    pub(super) outbox: Option<Arc<Queue>>,
+    pub(super) outbox: Option<Arc<SendQueue>>,
     /// Number of the request that claims the buckets again after a break, and the queue of the new connection. When the
     /// gateway has answered, the queue moves to `outbox`.
-    pub(super) reclaim: Option<(u64, Arc<Queue>)>,
+    pub(super) reclaim: Option<(u64, Arc<SendQueue>)>,
 }
 
 impl State {
@@ -43,20 +43,20 @@ impl State {
         claimed: pb::Claimed,
         holder: &Holder,
     ) -> Result<(), Malformed> {
-        let held = codec::claims(claimed.held)?;
-        let refused = claimed.refused.into_iter().map(codec::fenced);
+        let held = codec::parse_claims(claimed.held)?;
+        let refused = claimed.refused.into_iter().map(codec::parse_fenced);
         let refused: Vec<Fenced> = refused.collect::<Result<_, _>>()?;
         // `reclaim` is the call that claims the held buckets again after a reconnect.
         let reclaim = self.reclaim.take_if(|(call, _)| *call == claimed.call);
-        let is_new_claim = reclaim.is_none() && self.pending.is_pending(claimed.call);
+        let is_new_claim = reclaim.is_none() && self.pending_calls.is_pending(claimed.call);
         let mut unwanted = Vec::new();
         for claim in &held {
-            if !is_new_claim && !self.buckets.contains_key(&claim.bucket) {
+            if !is_new_claim && !self.held_buckets.contains_key(&claim.bucket) {
                 unwanted.push(claim.bucket);
                 continue;
             }
             let epoch = claim.epoch.unwrap_or_default();
-            let held_epoch = self.buckets.entry(claim.bucket).or_insert(epoch);
+            let held_epoch = self.held_buckets.entry(claim.bucket).or_insert(epoch);
             *held_epoch = (*held_epoch).max(epoch);
             // An unreported loss of this bucket is outdated now.
             self.lost_buckets
@@ -64,7 +64,7 @@ impl State {
             self.owned_by_others.remove(&claim.bucket);
         }
         for fenced in &refused {
-            if !self.buckets.contains_key(&fenced.bucket) {
+            if !self.held_buckets.contains_key(&fenced.bucket) {
                 self.owned_by_others.insert(fenced.bucket, fenced.clone());
             }
         }
@@ -78,7 +78,7 @@ impl State {
         if let Some(outbox) = self.outbox.as_ref().filter(|_| !unwanted.is_empty()) {
             outbox.release(&unwanted);
         }
-        self.pending
+        self.pending_calls
             .complete(claimed.call, Ok(Answer::Claimed { held, refused }));
         Ok(())
     }
@@ -89,18 +89,18 @@ impl State {
     pub(super) fn handle_lost(&mut self, fenced: Fenced, holder: &Holder) {
         if fenced.holder == *holder
             && let Some(outbox) = &self.outbox
-            && self.buckets.contains_key(&fenced.bucket)
+            && self.held_buckets.contains_key(&fenced.bucket)
         {
             // Only a fresh call id is needed, because no caller waits for the answer.
             let (reply, _receiver) = oneshot::channel();
-            let call = self.pending.register(reply, None);
-            self.pending.forget(call);
+            let call = self.pending_calls.register(reply, None);
+            self.pending_calls.forget(call);
             let claims = vec![codec::claim_at(fenced.bucket, fenced.epoch)];
             if outbox.try_push(CoreMessage::Claim(pb::ClaimBuckets { call, claims })) {
                 return;
             }
         }
-        if self.buckets.remove(&fenced.bucket).is_some() {
+        if self.held_buckets.remove(&fenced.bucket).is_some() {
             self.owned_by_others.insert(fenced.bucket, fenced.clone());
             self.lost_buckets.push_back(fenced);
         }
@@ -112,20 +112,20 @@ impl State {
     pub(super) fn ensure_not_lost(&self, ingestor: &IngestorUid) -> Result<(), SubscriptionError> {
         let bucket = Bucket::of(ingestor);
         match self.owned_by_others.get(&bucket) {
-            Some(owner) if !self.buckets.contains_key(&bucket) => Err(owner.clone().into()),
+            Some(owner) if !self.held_buckets.contains_key(&bucket) => Err(owner.clone().into()),
             Some(_) | None => Ok(()),
         }
     }
 
     /// Returns the next result for `ready`: a lost bucket as an error, or else the Ingestors with new events in the
     /// core's buckets. `None`: there is nothing to report.
-    pub(super) fn take_news(&mut self) -> Option<Result<Vec<IngestorUid>, SubscriptionError>> {
+    pub(super) fn take_ready(&mut self) -> Option<Result<Vec<IngestorUid>, SubscriptionError>> {
         if let Some(fenced) = self.lost_buckets.pop_front() {
             return Some(Err(fenced.into()));
         }
-        let buckets = &self.buckets;
+        let buckets = &self.held_buckets;
         let ready: Vec<IngestorUid> = self
-            .dirty_queues
+            .ready_ingestors
             .extract_if(.., |uid| buckets.contains_key(&Bucket::of(uid)))
             .collect();
         (!ready.is_empty()).then_some(Ok(ready))

@@ -44,15 +44,15 @@ impl<T: PartialEq> ChangeTracker<T> {
                 }
             }
             Since::All => {
-                let read_all: HashMap<_, _> = read_all().into_iter().collect();
+                let all_values: HashMap<_, _> = read_all().into_iter().collect();
                 let gone = self
                     .values
                     .keys()
-                    .filter(|uid| !read_all.contains_key(*uid));
+                    .filter(|uid| !all_values.contains_key(*uid));
                 for uid in gone.cloned().collect::<Vec<_>>() {
                     self.put(uid, None);
                 }
-                for (uid, value) in read_all {
+                for (uid, value) in all_values {
                     self.put(uid, Some(value));
                 }
             }
