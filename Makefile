@@ -41,6 +41,8 @@ fmt:
 
 lint: crates
 	$(CARGO) clippy --workspace --all-targets --all-features -- -D warnings
+	@# As it is released: every test compiles the program with the feature `testing`.
+	$(CARGO) check --bin zen-fabric --features same-crates
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --all-features --quiet
 
 test: crates ## Test the whole product; needs Rust and a C compiler alone
