@@ -3,7 +3,7 @@
 //!
 //! kube-runtime's watcher suits a controller that compares the present state with the wanted one. An informer
 //! suits a controller that must handle every change, also changes that come while it is away. It reads a list
-//! page by page and holds at most [`feed::MOST_BYTES`] of objects, however many there are.
+//! page by page and holds at most [`feed::MAX_BATCH_BYTES`] of objects, however many there are.
 //!
 //! ```no_run
 //! # use std::sync::Arc;

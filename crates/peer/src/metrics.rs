@@ -1,5 +1,7 @@
 //! Prometheus metrics of the connections between cores and gateways.
 
+use std::collections::BTreeMap;
+
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 
 use super::refusal::Reason;
@@ -11,8 +13,8 @@ pub struct Metrics {
     pub(super) connections: IntGauge,
     /// Expiry of the certificate that this process shows its peers, in seconds since the Unix epoch.
     pub(super) expires_at: IntGauge,
-    refused: IntCounterVec,
-    failed: IntCounterVec,
+    refused: BTreeMap<Reason, IntCounter>,
+    failed: BTreeMap<Reason, IntCounter>,
     pub(super) reloads: IntCounter,
     pub(super) reload_failures: IntCounter,
 }
@@ -50,26 +52,30 @@ impl Metrics {
         )?;
         registry.register(Box::new(expires.clone()))?;
         // Each series exists from the start.
-        for reason in Reason::ALL {
-            refused.with_label_values(&[reason.label()]);
-            failed.with_label_values(&[reason.label()]);
-        }
+        let by_reason = |counters: &IntCounterVec| {
+            let series = |reason: Reason| (reason, counters.with_label_values(&[reason.label()]));
+            Reason::ALL.into_iter().map(series).collect()
+        };
         Ok(Self {
             accepted,
             connections: open,
             expires_at: expires,
-            refused,
-            failed,
+            refused: by_reason(&refused),
+            failed: by_reason(&failed),
             reloads: reloads.with_label_values(&["loaded"]),
             reload_failures: reloads.with_label_values(&["refused"]),
         })
     }
 
     pub(super) fn count_refusal(&self, reason: Reason) {
-        self.refused.with_label_values(&[reason.label()]).inc();
+        if let Some(counter) = self.refused.get(&reason) {
+            counter.inc();
+        }
     }
 
     pub(super) fn count_failure(&self, reason: Reason) {
-        self.failed.with_label_values(&[reason.label()]).inc();
+        if let Some(counter) = self.failed.get(&reason) {
+            counter.inc();
+        }
     }
 }

@@ -42,7 +42,7 @@ pub enum Answer {
     Listed(Page, usize),
     /// A page of objects as they were at an earlier version, and its length in bytes.
     ListedBefore(Page, usize),
-    /// A watch that has begun. [`object::change`] reads its lines.
+    /// A watch that has begun. [`object::parse_watch_event`] reads its lines.
     Watches(Lines<Body>),
     Found(Found),
     Failed(Failure),
