@@ -1,7 +1,6 @@
 //! Defines the command line, and runs its subcommands. Everything that a subcommand uses is passed to it.
 //!
-//! A subcommand gets the environment and three streams, and gives an [`Exit`] or a [`Failure`] that
-//! is printed with its causes; nothing here prints or exits by itself.
+//! A subcommand gets the environment and streams, and returns an [`Exit`] or a [`Failure`]. It never exits by itself.
 
 pub mod completions;
 mod help;
@@ -94,7 +93,8 @@ pub fn run(
     environment: Environment,
     streams: &mut Streams<'_>,
 ) -> Exit {
-    // All output is wrapped to escape control characters. `told` is the standard output of long-running roles.
+    // All output is wrapped to escape control characters. `told` is a second handle of standard output, for the
+    // subcommands that run until a signal.
     let role_output = std::mem::replace(&mut streams.told, Box::new(io::sink()));
     let streams = &mut Streams {
         input: &mut *streams.input,

@@ -12,8 +12,7 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
-/// The custom resources, and the digest of a decision spec (the part of an Ingestor's spec by which events are
-/// processed).
+/// The custom resources, and the digest of a decision spec (the part of an Ingestor's spec that processes events).
 pub mod api {
     pub use ::api::*;
     pub use base::SpecDigest;
@@ -58,8 +57,7 @@ pub mod gateway {
     };
     pub use verify::{self, sign};
 }
-/// The journal that makes accepted events durable, its data types, and the protocol by which cores in other
-/// processes read it.
+/// The journal that makes accepted events durable, its data types, and the protocol by which remote cores read it.
 pub mod journal {
     pub use ::journal::*;
     pub use base::{

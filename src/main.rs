@@ -21,6 +21,7 @@ fn main() -> ExitCode {
     let mut streams = Streams {
         input: &mut io::stdin(),
         out: &mut io::stdout(),
+        // A second handle of standard output, which long-running subcommands move to a thread of its own.
         told: Box::new(io::stdout()),
         err: &mut io::stderr(),
     };

@@ -1,5 +1,4 @@
-//! Runs the roles of the program: `gateway`, `core` and `dev`. Only these files choose the implementations of
-//! traits and put them together.
+//! Runs the roles `gateway`, `core` and `dev`. Only these files choose and connect the implementations of traits.
 //!
 //! ```text
 //!  gateway   base + ingress (gateway, journal, journal service)

@@ -1,5 +1,4 @@
-//! Removes Markdown from the help texts of the command line. The texts are comments in the code, which mark names
-//! and addresses for rustdoc, and a terminal shows plain text.
+//! Removes Markdown from the help texts: they are doc comments with markup for rustdoc, and terminals show plain text.
 
 use clap::{Command, CommandFactory, Error, FromArgMatches as _, builder::StyledStr};
 

@@ -1,5 +1,4 @@
-//! The command `zen-fabric retire`, after which a gateway accepts no more events, and its journal is emptied before
-//! the gateway is removed.
+//! `zen-fabric retire`: makes a gateway refuse events, and waits until its journal is empty, so that it can be removed.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -44,7 +43,6 @@ pub struct Args {
     undo: bool,
 }
 
-/// Reason why the gateway can't be removed yet.
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error(
@@ -101,7 +99,8 @@ fn finish_undo(
     }
 }
 
-/// Retires the gateway and waits until its journal is empty, or takes the retirement back.
+/// Retires the gateway (makes it refuse new events, also after a restart), and waits until its journal is empty. With
+/// `--end`, the gateway's process then exits. `--undo` takes the retirement back.
 pub(super) async fn run(
     args: &Args,
     environment: &Environment,
@@ -144,11 +143,11 @@ pub(super) async fn run(
         (Err(_), 0) => return Err(Error::StillAccepting { waited }.into()),
         (Err(_), left) => return Err(Error::EventsWait { left, waited }.into()),
     }
-    if retirement.letters > 0 {
+    let dead_letter_count = retirement.letters;
+    if dead_letter_count > 0 {
         writeln!(
             streams.out,
-            "it has {} dead letters, which are lost with its volume: zen-fabric events shows and reprocesses them",
-            retirement.letters
+            "it has {dead_letter_count} dead letters, which are lost with its volume: zen-fabric events shows and reprocesses them"
         )?;
     }
     writeln!(

@@ -10,8 +10,7 @@ use ops::{printer::Printer, process, threads};
 /// Maximum time for which the process, when its work is finished, still waits for threads that are busy with files.
 const RUNTIME_GRACE: Duration = Duration::from_secs(1);
 
-/// Number of tokio threads of a `core`, in addition to the threads that process events. One is enough: all other
-/// tasks of a core take milliseconds at a time.
+/// Number of a `core`'s tokio threads beside those that process events. One is enough: its tasks take milliseconds.
 const CORE_THREADS: usize = 1;
 
 pub mod dev {

@@ -20,8 +20,7 @@ use ops::{
     ready::Readiness,
 };
 
-/// Time after which a process that isn't ready yet logs what it waits for, such as caches that are being filled. It
-/// goes on waiting.
+/// Time after which a process that is still not ready logs what it waits for, such as caches. It goes on waiting.
 const FIRST_WARNING_AFTER: Duration = Duration::from_secs(5);
 
 /// Longest time until the process logs again what it waits for; the time doubles from one message to the next.
@@ -37,16 +36,15 @@ pub(super) struct Base {
     pub(super) fleet_clock: Arc<FleetClock>,
     pub(super) registry: Registry,
     pub(super) readiness: Readiness,
-    /// The admin port's routes other than those for kubelet probes and metrics. They answer 503 until the parts of
-    /// the process that serve them have started.
+    /// The admin port's routes other than probes and metrics. They answer 503 until the parts that serve them start.
     pub(super) routes: Late,
     pub(super) admin_address: SocketAddr,
     pub(super) tasks: Tasks,
 }
 
 impl Base {
-    /// Creates the data directory, the metrics and the clock, and opens the admin port. `gates` names the conditions of
-    /// `/readyz`. All start as unmet, so that the process isn't ready before its last part has started.
+    /// Creates the data directory, the metrics and the clock, and opens the admin port. The `readiness_checks` of
+    /// `/readyz` all start as failing, so that the process isn't ready before its last part has started.
     pub(super) async fn start(
         config: &Config,
         gates: impl IntoIterator<Item = &'static str>,

@@ -1,5 +1,4 @@
-//! Compares this machine's clock with the API server's. If the two differ, the process logs this, and uses the API
-//! server's time.
+//! Compares this machine's clock with the API server's. If they differ, the process logs that and uses the server's.
 
 use std::{sync::Arc, time::Duration};
 
@@ -33,8 +32,7 @@ struct SkewMonitor {
     clock: Arc<FleetClock>,
     offset_gauge: IntGauge,
     pod_name: String,
-    /// Seconds by which this machine's clock was ahead of the API server's when that was last logged; 0: it was
-    /// right.
+    /// Last logged number of seconds by which this machine's clock was ahead of the API server's; 0: it was right.
     logged_seconds: i64,
 }
 
@@ -101,7 +99,8 @@ impl SkewMonitor {
         true
     }
 
-    /// Logs when this machine's clock becomes wrong, when the difference changes, and when it is right again.
+    /// Logs when this machine's clock becomes wrong, when its skew changes, and when it is right again. A skew of up to
+    /// [`TOLERATED`] milliseconds counts as 0, and a change of up to that much isn't logged.
     fn log_skew(&mut self, ahead_ms: i64) {
         let is_wrong = ahead_ms.abs() > TOLERATED;
         let seconds = if is_wrong { ahead_ms / 1_000 } else { 0 };

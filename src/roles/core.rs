@@ -20,7 +20,6 @@ use ops::{
     shutdown::{Budget, Draining},
 };
 
-/// Contents of a core's ready file.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Ready<'a> {
@@ -30,7 +29,6 @@ struct Ready<'a> {
     holder: &'a str,
 }
 
-/// The running parts of a core's process.
 struct Running {
     base: Base,
     replica: Replica,

@@ -1,8 +1,7 @@
 //! Runs the role `dev`: the API, a gateway and the cores on one machine.
 //!
-//! The embedded API (or a cluster's, by kubeconfig), a gateway and the journal in this process, and
-//! cores that share the work: child processes, of which this one is the kubelet, or a single one
-//! within.
+//! The embedded API (or a cluster's, by kubeconfig), a gateway and the journal run in this process. The cores are child
+//! processes, for which this one acts as the kubelet, or a single core runs in this process.
 
 mod api;
 mod children;
@@ -59,8 +58,7 @@ struct Running {
     cores: Cores,
     /// Receiver of the sample Destination, whose messages are printed on the terminal.
     chat_receiver: Receiver,
-    /// Secret with which events to the sample Ingestor are signed. `None`: a user has deleted the sample, or
-    /// changed its Secret.
+    /// Secret that signs events to the sample Ingestor. `None`: a user has deleted the sample, or changed its Secret.
     secret: Option<String>,
     page_link: String,
 }

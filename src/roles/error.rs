@@ -60,8 +60,7 @@ pub enum Error {
     Token(#[from] admin::token::FileError),
     #[error("register metrics")]
     Metrics(#[from] prometheus::Error),
-    /// An operation of the process itself failed, such as receiving signals like SIGTERM or writing to standard
-    /// output.
+    /// An operation of the process itself failed, such as receiving signals or writing to standard output.
     #[error("use the process's signals or output")]
     Io(#[from] io::Error),
     #[error(

@@ -33,7 +33,6 @@ struct Ready<'a> {
     regions: Option<&'a str>,
 }
 
-/// The running parts of a gateway's process.
 struct Running {
     base: Base,
     ingress: Ingress,
@@ -67,6 +66,7 @@ async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, E
     let keeps_old_token = false;
     let page_token = Token::write_page(&config.data_dir, keeps_old_token)?;
     let (client, _) = client::for_cluster(config.api.kubeconfig.as_deref()).await?;
+    // A gateway that was retired before its restart refuses all events from the start.
     let gateway = if retirement::is_retired(&config.journal_dir()) {
         gateway.shut()
     } else {

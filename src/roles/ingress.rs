@@ -46,7 +46,8 @@ pub(super) struct Ingress {
     pub(super) tasks: Tasks,
 }
 
-/// Opens the journal. Its lock keeps other processes out of the data directory from then on.
+/// Opens the journal, whose lock keeps other processes out of the data directory, and registers its metrics. Its
+/// readiness check fails while it is being opened, and later, by a background task, whenever it is full.
 pub(super) async fn open_journal(config: &Config, base: &Base) -> Result<Arc<Wal>, Error> {
     let gate = base.readiness.gate(gateway::JOURNAL);
     gate.shut("reading what is stored");
@@ -69,7 +70,8 @@ pub(super) async fn open_journal(config: &Config, base: &Base) -> Result<Arc<Wal
     Ok(journal)
 }
 
-/// Returns the options of the journal. One Ingestor may use a quarter of its idempotency keys.
+/// Returns the journal's limits from the configuration. `share_bytes` is the quota of one Ingestor, and `letter_*`
+/// limit the dead letters. `keys` counts idempotency keys, of which one Ingestor may use a quarter.
 fn journal_options(config: &Config) -> wal::Options {
     let keys = usize::try_from(config.journal.keys).unwrap_or(usize::MAX);
     wal::Options {
@@ -107,9 +109,8 @@ pub(super) fn effective_shutdown_delay(config: &Config, draining: &Draining) -> 
     }
 }
 
-/// Minimum number of segments (files of the journal) for which the volume must have room. Two are the newest
-/// segments, whose events still wait to be processed. The third takes copies of events that still wait in older
-/// segments, so that these can be deleted.
+/// Minimum number of segments (files of the journal) for which the volume must have room: the two newest, whose events
+/// still wait, and one for copies of waiting events from older segments, so that these can be deleted.
 const MIN_SEGMENTS: u64 = 3;
 
 /// Refuses a volume that is so small that the journal would soon take no more events, for good.
@@ -160,8 +161,8 @@ impl Ingress {
         })
     }
 
-    /// Starts the port on which cores read this gateway's journal. Returns the port's address, and the `ShardMap`
-    /// that this process follows. `credentials` are this process's.
+    /// Starts the gRPC port on which cores read this gateway's journal, and reloads `credentials` when their files
+    /// change. Returns the port's address, and a watch of the `ShardMap`.
     pub(super) async fn serve_journal(
         &self,
         config: &Config,
@@ -191,8 +192,9 @@ impl Ingress {
         Ok((bound_address, shard_map))
     }
 
-    /// Returns the interface through which cores use this gateway: they read its journal and what it knows of
-    /// Ingestors, send to Destinations through it, and report the number of stored Observations.
+    /// Returns the in-process handle through which cores use this gateway. They read its journal and its state of each
+    /// Ingestor (`facts`), and report the number of stored Observations. Until the gateway drains, they can also store
+    /// events in it, and deliver to Destinations through its client (`sender`).
     pub(super) fn local_source(&self) -> Local {
         let journal = Arc::<Wal>::clone(&self.journal);
         Local::new(journal, self.gateway.facts())

@@ -1,8 +1,7 @@
 //! Shuts the readiness gate `journal` while the journal has no room for events.
 //!
-//! A gateway that would answer every event with 503 is not ready, so that a balancer sends them to one
-//! that takes them. It is ready again before it is half empty: but only when there is so much room that
-//! it doesn't come and go with every few events.
+//! A gateway that would answer every event with 503 is not ready, so that a balancer sends them to another. It is ready
+//! again before it is half empty, but only with enough room that its readiness doesn't flap.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,5 +1,4 @@
-//! Runs a process: starts it, reports that it is ready, waits for a stop signal or the failure of an essential
-//! part, and lets it finish its work.
+//! Runs a process: starts it, reports its readiness, waits for a signal or a fatal failure, and stops it gracefully.
 
 use std::{convert::Infallible, fs, io, sync::Arc};
 
@@ -31,7 +30,8 @@ pub(super) trait Running: Sized {
     async fn stop(self, draining: Draining, config: &Config, budget: &Budget) -> Result<(), Error>;
 }
 
-/// Runs a process until a signal, or until an essential part has failed.
+/// Starts a process and announces its readiness. After a signal, or the failure of an essential part, it stops the
+/// process within the grace period.
 pub(super) async fn run<R: Running>(
     config: &Config,
     start: impl Future<Output = Result<R, Error>>,
@@ -59,6 +59,7 @@ pub(super) async fn run<R: Running>(
     if let Err(error) = &stop_cause {
         error!(%error, "stopping");
     }
+    // This begins the graceful shutdown, which a further Ctrl-C aborts.
     let draining = signals.stop();
     let budget = Budget::of(config.gateway.grace_period, Arc::new(SystemClock));
     let stopped = running.stop(draining, config, &budget).await;

@@ -1,5 +1,4 @@
-//! Connects a gateway with those of other regions: it opens the port on which they reach it, and tells them whether
-//! its own region accepts events.
+//! Opens the port on which gateways of other regions reach this one, and tells them whether this region accepts events.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -22,8 +21,7 @@ use ops::admin;
 use peer::{Credentials, PeerIdentity, Role, ca::Dev};
 use region::{OutageTracker, Ports, RegionState, Regions};
 
-/// Interval at which the gateway checks whether its region accepts events: as often as gateways of other regions
-/// ask.
+/// Interval at which the gateway checks whether its region accepts events: as often as other regions ask.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Interval at which the API server is asked whether the region is drained, which also shows whether it answers.
@@ -31,12 +29,10 @@ const DRAIN_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 const API_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Name of the folder in the data directory in which `dev` keeps its CA. Gateways of other regions know `dev` by
-/// this CA.
+/// Folder in the data directory in which `dev` keeps the CA by which gateways of other regions know it.
 const DEV_DIR: &str = "region";
 
-/// Opens the connections to the other regions that the configuration names, if any. `credentials` are this
-/// process's own.
+/// Connects to the other regions with this process's `credentials`. `None`: the configuration names no regions.
 pub(super) async fn open(
     config: &Config,
     credentials: Arc<Credentials>,
@@ -54,7 +50,8 @@ pub(super) async fn open(
     Ok(Some(regions.await?))
 }
 
-/// Opens the connections to other regions as [`open`] does, for `dev`, which issues its certificate itself.
+/// Connects `dev` to other regions as [`open`] does. Its certificate comes from a CA of its own, which is created in
+/// the data directory at the first start and loaded afterwards.
 pub(super) async fn open_dev(config: &Config, base: &Base) -> Result<Option<Arc<Regions>>, Error> {
     if config.fleet.regions.is_none() {
         return Ok(None);
@@ -68,8 +65,8 @@ pub(super) async fn open_dev(config: &Config, base: &Base) -> Result<Option<Arc<
     open(config, credentials.map_err(peer_failed)?, base).await
 }
 
-/// Starts the port for gateways of other regions, and tells them whether this region accepts events. Returns the
-/// port's address, and the admin port's route that shows all regions.
+/// Starts the port on which gateways of other regions forward events and ask whether this region accepts any. Returns
+/// its address and the admin route `/regions`. Without `regions`, it starts nothing and returns neither.
 pub(super) async fn serve(
     config: &Config,
     regions: Option<Arc<Regions>>,
@@ -84,12 +81,12 @@ pub(super) async fn serve(
     let (listener, address) = listen(address, "gateways of other regions", "region-port").await?;
     report_region_state(config, Arc::clone(&regions), ingress, client, base).await;
     info!(region = regions.own(), %address, "other regions can forward events");
-    regions.serve(listener, ingress.gateway.taker());
+    let forwarded_event_sink = ingress.gateway.taker();
+    regions.serve(listener, forwarded_event_sink);
     Ok((Some(address), admin::regions::open(regions)))
 }
 
-/// Last answer of the API server to the question whether this region is drained, that is, hands its new events over
-/// to other regions.
+/// The API server's last answer on whether this region is drained (hands its new events over to other regions).
 #[derive(Clone, Copy, Debug, Default)]
 struct DrainState {
     /// True if the API server gave any answer.
@@ -99,9 +96,8 @@ struct DrainState {
     is_forbidden: bool,
 }
 
-/// Starts two tasks. One polls the `ConfigMap` that marks this region as drained. The other derives from that, the
-/// journal and the cores whether the region accepts events, and stores the result in `regions` for other regions to
-/// ask.
+/// Starts two tasks. One polls the `ConfigMap` that marks this region as drained. The other publishes in `regions`
+/// whether this region accepts events. That depends on the marker, the journal, the cores and the API server.
 async fn report_region_state(
     config: &Config,
     regions: Arc<Regions>,
@@ -128,10 +124,11 @@ async fn report_region_state(
         let mut shut_gates = readiness.waiting().into_iter();
         let journal_gate = shut_gates.find(|(gate, _)| *gate == "journal");
         let drain = *drain_state.borrow();
+        let has_cores = journal.stats().served > 0;
         let state = RegionState {
             drained: drain.is_drained,
-            full: journal_gate.map(|(_, why)| why),
-            cores: journal.stats().served > 0,
+            full: journal_gate.map(|(_, failure_reason)| failure_reason),
+            cores: has_cores,
             api: drain.is_api_up,
         };
         regions.set_availability(own_region.standing(clock.instant(), state));

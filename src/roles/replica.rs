@@ -50,8 +50,7 @@ use peer::Credentials;
 use remote::resolve::{self, JournalChange};
 use wire::FleetNames;
 
-/// Names of a core's readiness gates, which are its conditions for being ready: it knows all Ingestors, it can
-/// process events, and it is a member of the fleet.
+/// A core's readiness checks: it knows all Ingestors, it can process events, and it is a member of the fleet.
 pub(super) const GATES: [&str; 3] = [engine::GATES[0], engine::GATES[1], FLEET_GATE];
 
 const FLEET_GATE: &str = "fleet";
@@ -74,15 +73,13 @@ pub(super) struct Replica {
     coordination: Tasks,
 }
 
-/// Two Kubernetes clients, so that the requests for events, such as to write Observations, don't hold up the
-/// heartbeats by which other replicas know that this one is alive.
+/// Two Kubernetes clients, so that requests for events, such as writes of Observations, don't hold up the heartbeats.
 struct Clients {
     /// For Leases and the `ShardMap`.
     coordination: Client,
     engine: Client,
 }
 
-/// Data and parts of the replica that the admin port's routes use.
 #[derive(Debug)]
 struct AdminView {
     fleet: edge::Handle,
@@ -121,7 +118,8 @@ impl Replica {
         let policy_check = warn_without_admission_policy(clients.coordination.clone());
         let (replica, credentials) =
             Self::start(config, base, clients, Some(threads), pod, files).await?;
-        if kubeconfig.is_none() {
+        let is_in_cluster = kubeconfig.is_none();
+        if is_in_cluster {
             spawn_until_stopped(&replica.coordination, "admission policy", policy_check);
         }
         let gateways = fleet.gateways.iter().flat_map(|text| text.split(','));
@@ -153,8 +151,8 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Starts the engine and the coordination of a replica, and connects them. Also returns its credentials, with which
-    /// it can read journals.
+    /// Starts a replica's engine, which processes events, and its coordination with other replicas (`edge`), and
+    /// connects the two. Also returns its TLS credentials, which reload when their files change, for reading journals.
     async fn start(
         config: &Config,
         base: &Base,
@@ -217,7 +215,6 @@ impl Replica {
         self.admin_view.fleet.snapshot().holder.unwrap_or_default()
     }
 
-    /// Returns the address at which other replicas reach this one.
     pub(super) fn peer_address(&self) -> &str {
         &self.peer_address
     }
@@ -287,8 +284,7 @@ async fn warn_without_admission_policy(client: Client) {
                 return;
             }
             Err(failure) if matches!(failure.cause.code(), Some(401 | 403)) => {
-                // The RBAC role of an older release can't read policies. `zen-fabric check` can, with its user's
-                // rights.
+                // An older release's RBAC role can't read policies. `zen-fabric check` can, with its user's rights.
                 debug!(%failure, "it isn't known whether the admission policy is there");
                 return;
             }
@@ -310,7 +306,8 @@ async fn attach_journals(mut changes: mpsc::Receiver<JournalChange>, engine: eng
     }
 }
 
-/// Returns how this replica presents itself to the fleet.
+/// Returns the options with which this replica joins the fleet: its identity, its admin address, the names of the
+/// fleet's Leases and `ShardMap` (`place`), and the function that assigns buckets to replicas (`assign`).
 fn fleet_options(
     config: &Config,
     base: &Base,
@@ -354,7 +351,8 @@ async fn forward_notices(mut notices: mpsc::Receiver<Vec<Notice>>, fleet: edge::
     }
 }
 
-/// Converts a notice of the engine for the coordination; `None` if it names an owner that can't be parsed.
+/// Converts a report of the engine to an input of the state machine that assigns buckets. `Fenced` means that a journal
+/// or a status names a newer owner. Returns `None` if that owner's id (`holder`) isn't `pod#incarnation`.
 fn notice_to_input(notice: Notice) -> Option<Input> {
     Some(match notice {
         Notice::Released { bucket, epoch } => Input::Released { bucket, epoch },
@@ -378,7 +376,9 @@ fn notice_to_input(notice: Notice) -> Option<Input> {
 }
 
 impl Fleet for AdminView {
-    /// Returns the fleet as this replica sees it. Only its own entry has the gate and the backlog.
+    /// Returns the fleet as this replica sees it. Only its own entry says whether it may write (`gate`), and has a
+    /// backlog. A `holder` is a `pod#incarnation`, and `link` the state of the connection to it. `missing` are gateways
+    /// that don't answer, and `sources` the Ingestors that watch objects or logs.
     fn status(&self) -> Status {
         let snapshot = self.fleet.snapshot();
         let leader = snapshot.leader.as_deref();
@@ -431,13 +431,13 @@ impl Fleet for AdminView {
     }
 }
 
-/// Returns the state of a replica as the `ShardMap` has it. If the replica isn't in the map, the state follows from
-/// its Lease.
+/// Returns a replica's state in the `ShardMap`, or else that in its Lease. A replica with a live Lease that the leader
+/// hasn't added to the map yet is `Joining`.
 fn member_state(member: &snapshot::Member) -> String {
     match (&member.state, &member.life) {
-        (Some(state), _) => state.clone(),
-        (None, Some(life)) if life == "Live" => "Joining".to_owned(),
-        (None, Some(life)) => life.clone(),
+        (Some(map_state), _) => map_state.clone(),
+        (None, Some(lease_state)) if lease_state == "Live" => "Joining".to_owned(),
+        (None, Some(lease_state)) => lease_state.clone(),
         (None, None) => "Unknown".to_owned(),
     }
 }

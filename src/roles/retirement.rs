@@ -1,5 +1,4 @@
-//! Carries out a gateway's retirement, and stores a mark of it beside the journal. A supervisor starts the
-//! gateway's process again after its end, and the new process must not accept events.
+//! Retires a gateway, and stores a marker beside the journal, so that a restarted process accepts no events either.
 
 use std::{
     fs::File,
@@ -40,8 +39,7 @@ const RETIRED: &str = "retired: it accepts no events; `zen-fabric retire --undo`
 /// Interval at which a retired gateway checks whether events still wait in its journal.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Time for which a retired gateway still runs after its journal is empty, so that the waiting command `zen-fabric
-/// retire` sees that nothing is left.
+/// Time for which a retired gateway runs on with an empty journal, so that a waiting `zen-fabric retire` sees that.
 const EXIT_DELAY: Duration = Duration::from_secs(2);
 
 /// State of a gateway's retirement, after which the gateway can be removed, and the parts that carry it out.
@@ -125,7 +123,8 @@ impl GatewayRetirement {
 }
 
 impl Retiring for GatewayRetirement {
-    /// Returns the progress of the retirement: whether the gateway is drained, its backlog, and its dead letters.
+    /// Returns the progress of the retirement: whether the gateway has stopped receiving events (`retired`), the number
+    /// of unprocessed events (`waiting`), and the number of dead letters.
     fn standing(&self) -> Retirement {
         let stats = self.journal.stats();
         Retirement {
@@ -180,16 +179,16 @@ impl Retiring for GatewayRetirement {
 }
 
 impl Gateway for GatewayRetirement {
-    /// Returns the gateway's state for `zen-fabric status`. A gateway counts as retired as soon as it begins to retire.
+    /// Returns the gateway's state for `zen-fabric status`, with its numbers of unprocessed events (`waiting`) and of
+    /// dead letters. A gateway counts as retired as soon as it begins to retire.
     fn status(&self) -> Status {
         let stats = self.journal.stats();
-        let shut_gates = self.readiness.waiting().into_iter();
+        let failing_checks = self.readiness.waiting().into_iter();
+        let unready_reasons = failing_checks.map(|(check, why)| format!("{check}: {why}"));
         Status {
             gateway: self.gateway.url().to_owned(),
             retired: self.is_retiring.load(Ordering::Relaxed),
-            waits: shut_gates
-                .map(|(gate, why)| format!("{gate}: {why}"))
-                .collect(),
+            waits: unready_reasons.collect(),
             waiting: stats.backlog,
             letters: stats.letters,
             used_bytes: stats.live_bytes,

@@ -1,7 +1,6 @@
 //! Holds the parts that all subcommands of `zen-fabric` use.
 //!
-//! A subcommand gets the environment and three streams, and gives an [`Exit`] or a [`Failure`] that
-//! is printed with its causes; nothing here prints or exits by itself.
+//! A subcommand gets the environment and streams, and returns an [`Exit`] or a [`Failure`]. It never exits by itself.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 

@@ -23,7 +23,6 @@ pub struct Streams<'a> {
 }
 
 impl Streams<'_> {
-    /// Prints a result as indented JSON.
     pub fn print_json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
         let json = serde_json::to_string_pretty(value)?;
         Ok(writeln!(self.out, "{json}")?)
@@ -64,7 +63,6 @@ impl Failure {
         Self { exit, ..self }
     }
 
-    /// Returns the exit code that the process gives for this failure.
     #[must_use]
     pub fn exit(&self) -> Exit {
         self.exit

@@ -3,8 +3,7 @@
 
 use std::ops::RangeInclusive;
 
-/// Allowed values of the setting `max-headers`, the number of header fields of a request. The HTTP/1 parser reads
-/// 100 at most.
+/// Allowed values of `max-headers`, the number of a request's header fields. The HTTP/1 parser reads 100 at most.
 pub const HEADERS: RangeInclusive<usize> = 1..=100;
 
 /// Allowed values of the setting `max-header-bytes`, the size of a request's header. The lowest has room for the

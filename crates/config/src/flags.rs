@@ -1,7 +1,6 @@
 //! Makes the command-line flags of all settings, for the parser `clap`.
 //!
-//! Flags are taken as text and read by the same code as variables, so that one run reports every
-//! wrong value, not only clap's first.
+//! Flags are parsed by the same code as variables, so that one run reports every wrong value, not only clap's first.
 
 use std::collections::BTreeMap;
 
@@ -82,6 +81,7 @@ fn add_arguments(command: Command, is_wanted: impl Fn(&Setting) -> bool) -> Comm
 
 /// Builds the clap argument of a setting. Its help names the default value and the environment variable.
 fn clap_argument(setting: &Setting, defaults: &mut Config) -> Arg {
+    // `place` is the accessor of the setting's field, and needs a `&mut Config` even for reading.
     let default_field = (setting.place)(defaults);
     let default = default_field.show();
     let (help, variable) = (setting.help, setting.variable());
@@ -90,9 +90,10 @@ fn clap_argument(setting: &Setting, defaults: &mut Config) -> Arg {
     } else {
         format!("{help} [default: {default}] [env: {variable}]")
     };
+    let placeholder = setting.form;
     let argument = Arg::new(setting.name)
         .long(setting.name)
-        .value_name(setting.form)
+        .value_name(placeholder)
         .help_heading("Configuration")
         .help(help);
     if setting.is_switch() {

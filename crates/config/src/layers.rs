@@ -39,7 +39,6 @@ pub struct Effective {
     pub origin: Origin,
 }
 
-/// An error in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// What to correct: a flag, an environment variable, or several settings that contradict each other.
@@ -74,8 +73,7 @@ pub fn environment() -> Vec<(String, String)> {
 /// Prefix of the environment variables that set this program's settings.
 pub const ENV_PREFIX: &str = "ZEN_FABRIC_";
 
-/// Names of the settings that each process on a machine needs for itself, such as its data directory. `dev` doesn't
-/// pass its own values of them on to its cores.
+/// Settings that each process needs for itself, such as its data directory. `dev` doesn't pass them on to its cores.
 const PER_PROCESS_SETTINGS: [&str; 5] = [
     "data-dir",
     "ready-file",
@@ -85,7 +83,8 @@ const PER_PROCESS_SETTINGS: [&str; 5] = [
 ];
 
 impl Loaded {
-    /// Loads the configuration as [`Loaded::of`] does, and also refuses it if a setting that `role` needs is missing.
+    /// Loads the configuration of a process of `role` from defaults, environment variables and flags. Fails if a value
+    /// is invalid, or if a setting that this role needs is missing.
     pub fn of_role(
         role: Roles,
         environment: impl IntoIterator<Item = (String, String)>,

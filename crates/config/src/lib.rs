@@ -1,13 +1,11 @@
-//! Defines the settings of all processes, and loads them: defaults, then `ZEN_FABRIC_*` from the environment, then
-//! flags.
+//! Defines and loads the settings of all processes: defaults, then `ZEN_FABRIC_*` from the environment, then flags.
 //!
 //! ```text
 //!  Config::default() ◀── environment ◀── flags      one table (settings.rs) names every value:
 //!         └── relations checked ──▶ Config           its flag, its variable, its help, its place
 //! ```
 //!
-//! This is plain data: `roles` maps it to the options of each crate. Every wrong value and every wrong relation is
-//! reported, by name, in one go; nothing starts before all are right.
+//! This is plain data, which `roles` maps to each crate's options. All errors are reported at once, before any start.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
@@ -37,8 +35,7 @@ with_defaults! {
     /// All settings of a process.
     #[derive(Clone, Debug)]
     pub struct Config {
-        /// Folder for the files of this process: the journal, the embedded API's store, the kubeconfig and the
-        /// admin token.
+        /// Folder for this process's files: the journal, the embedded API's store, the kubeconfig and the admin token.
         pub data_dir: PathBuf = PathBuf::from(".zen-fabric/dev"),
         /// File that the process writes when it is ready for its work. It has the process's addresses as JSON.
         pub ready_file: Option<PathBuf> = None,
@@ -54,12 +51,10 @@ with_defaults! {
     }
 }
 
-/// Format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
     /// One JSON object per line.
     Json,
-    /// Readable text for people.
     Human,
 }
 
@@ -102,7 +97,8 @@ impl Config {
         Bytes(body.saturating_add(headers).saturating_add(overhead))
     }
 
-    /// Returns the quota ("share") of one Ingestor's unprocessed events in the journal; by default a quarter of it.
+    /// Returns the per-Ingestor quota: how many bytes one Ingestor's unprocessed events may take in the journal. The
+    /// default is a quarter of the journal's total size.
     #[must_use]
     pub fn journal_share(&self) -> Bytes {
         self.journal

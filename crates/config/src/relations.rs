@@ -38,7 +38,7 @@ pub(super) fn contradictions(config: &Config, is_set: &dyn Fn(&str) -> bool) -> 
     problems.0
 }
 
-/// Returns an error for each setting that a process of `role` needs and was not given.
+/// Returns an error for each setting that `role` needs and lacks, and for a grace period that is too short for a core.
 pub(super) fn missing_settings(
     role: Roles,
     config: &Config,
@@ -69,11 +69,12 @@ pub(super) fn missing_settings(
         let message = "is needed if peer-bind is 0.0.0.0 or ::, because other cores can't connect to that; \
                        give the Pod's IP (status.podIP, by the downward API) and the port";
         problems.require(has_address, "peer-address", message);
-        // A core must hand its shards ("buckets") to other cores within 3/4 of the grace period. `late` allows for a
-        // slow API server. The last quarter is for writes in flight and for the rest of the shutdown, half each.
+        // A core must hand its shards ("buckets") to other cores within 3/4 of the grace period. Writes in flight then
+        // get 1/8 of that period, and the rest of the shutdown the last 1/8.
         let timing = Timing::default();
+        let (max_drain, api_latency_margin) = (timing.drain, timing.late);
         problems.require_below(
-            ("what a drain takes", timing.drain + timing.late),
+            ("what a drain takes", max_drain + api_latency_margin),
             ("3/4 of grace-period", config.gateway.grace_period * 3 / 4),
             "a core must give its buckets away before it is killed",
         );
@@ -342,12 +343,10 @@ fn check_api(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &mut Prob
 /// can't free space: it moves the events that still wait out of old segments before it deletes these.
 const MIN_SEGMENTS: u64 = 8;
 
-/// Smallest and largest size of a journal's segment, which is one file. A smaller one holds no more than its
-/// header, and offsets within a segment have 32 bits.
+/// Allowed sizes of a segment (one file of the journal). A smaller one holds only its header, and offsets have 32 bits.
 const SEGMENT_BYTES: RangeInclusive<Bytes> = Bytes::kib(4)..=Bytes::gib(1);
 
-/// Maximum number of idempotency keys that the journal may remember. They take about 7 GiB of memory, at 110 bytes
-/// a key.
+/// Maximum number of idempotency keys that the journal may remember: about 7 GiB of memory, at 110 bytes a key.
 const MAX_KEYS: u64 = 1 << 26;
 
 /// Checks that the sizes of the journal, the gateway's log on disk, fit together. A segment is one of its files. A

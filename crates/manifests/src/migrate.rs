@@ -1,8 +1,6 @@
-//! `zen-fabric migrate`: converts objects of Zen Watcher, the older project, to those of Zen Fabric, and names the
-//! fields that have no counterpart.
+//! `zen-fabric migrate`: converts objects of Zen Watcher, the older project, and lists fields without a counterpart.
 //!
-//! Each field of an old object is taken out of it where it finds its place in the new one (`fields`). What is
-//! left in the end is told.
+//! Each converted field is removed from the old object (`fields`). The fields that remain are reported.
 
 mod fields;
 mod ingestor;
@@ -34,7 +32,6 @@ pub struct Args {
     pub files: Vec<PathBuf>,
 }
 
-/// A field that has no counterpart in Zen Fabric.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct UnmappedField {
     /// Path of the field in the old object, such as `spec.dedup.fields`.
@@ -50,7 +47,6 @@ struct Converted {
     unmapped: Vec<UnmappedField>,
 }
 
-/// Result of converting objects of Zen Watcher.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Migrated {
     /// The converted objects as YAML.

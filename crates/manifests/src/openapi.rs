@@ -1,5 +1,4 @@
-//! Creates the `OpenAPI` document of the ports for senders and for operators, from the gateway's limits and the
-//! table of problems. Does no I/O.
+//! Creates the `OpenAPI` document of the webhook and admin ports from the gateway's limits and problems. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -97,7 +96,7 @@ fn send_event_operation() -> Value {
     })
 }
 
-/// Returns the responses that accept an event, and one for each HTTP status with which it is refused.
+/// Builds the `OpenAPI` `responses` of a webhook POST: the 2xx ones, and one for each status with which it is refused.
 fn send_event_responses() -> Value {
     let document = json!({ "schema": { "$ref": "#/components/schemas/Accepted" } });
     let accepted = |description: &str, content: Value| {
@@ -105,6 +104,7 @@ fn send_event_responses() -> Value {
         response(description, &headers, content)
     };
     let json = json!({ "application/json": document });
+    // A 200 may also answer a provider's handshake, such as a URL verification challenge.
     let handshakes = json!({
         "application/json": { "schema": { "anyOf": [
             { "$ref": "#/components/schemas/Accepted" },

@@ -1,5 +1,4 @@
-//! `zen-fabric validate`: checks objects in files as an API server would, and finds faults that an API server can't
-//! see.
+//! `zen-fabric validate`: checks objects in files as an API server would, and finds faults that it can't see.
 //!
 //! ```text
 //!  files ──▶ documents ──▶ server: the embedded API's store, asked to create each and keep nothing
@@ -76,7 +75,6 @@ struct Complaint {
     message: String,
 }
 
-/// Result of validating all files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// Errors and warnings, in the order of the documents.
@@ -89,7 +87,8 @@ pub struct Report {
     pub foreign: Vec<String>,
 }
 
-/// Validates the Kubernetes objects in the files, and prints the complaints.
+/// Validates the Kubernetes objects in the files, and prints the findings. With `--try FILE`, it also dry-runs the
+/// valid objects on the sample in that file. That result then goes to stdout, and the findings to stderr.
 pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let mut inputs = Vec::new();
     let mut unreadable = Vec::new();
@@ -220,7 +219,7 @@ fn parse<K: DeserializeOwned>(object: Value) -> Result<K, Complaint> {
     serde_json::from_value(object).map_err(|why| error("", why))
 }
 
-/// Returns complaints about unquoted YAML keys and values that `kubectl` misreads or can't parse.
+/// Warns of unquoted keys that `kubectl` coerces (`on` to `true`), and rejects unquoted values that it can't parse.
 fn quoting_faults(document: &Document) -> Vec<Complaint> {
     let renamed = document.renamed().into_iter().map(|(field, name)| {
         let why =
@@ -357,7 +356,6 @@ impl Report {
         !errors.any(|error| error.file == document.file && error.document == document.number)
     }
 
-    /// Returns the number of invalid documents.
     #[must_use]
     pub fn invalid_count(&self) -> usize {
         let places = self.errors().map(|error| (&error.file, error.document));

@@ -187,7 +187,7 @@ fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
     request::read_file(path).map_err(|failure| failure.with_exit(Exit::Usage))
 }
 
-/// Looks up the Ingestor and its keys, and judges the request as its endpoint would.
+/// Looks up the Ingestor and its keys, runs a gateway's checks on the captured request, and reports each result.
 async fn judge_capture(
     args: &Args,
     mut captured: CapturedRequest,
@@ -225,11 +225,12 @@ async fn judge_capture(
         });
     }
     let public_url = public_url(args, &ingestor, &captured);
+    let replay_window_seconds = endpoint.replay.window.as_secs();
     let info = EndpointInfo {
         namespace: &endpoint.namespace,
         public_url: &public_url,
         any_host: has_ip_host(&public_url),
-        remembered: Some(endpoint.replay.window.as_secs()),
+        remembered: Some(replay_window_seconds),
     };
     let entries: Vec<_> = endpoint.auth.iter().zip(&keys).collect();
     let (mut verifiers, mut unusable) = (Vec::new(), Vec::new());
@@ -325,8 +326,8 @@ pub(super) fn endpoint_of(target: &str) -> Option<(&str, &str)> {
     path.strip_prefix("/hooks/")?.split_once('/')
 }
 
-/// Checks whether the request was sent to the Ingestor's endpoint. Both results are texts for the report. `path` is the
-/// namespace and name in the request's URL; `None` if that isn't a `/hooks/` URL, as with a request bin.
+/// Checks that the request was sent to the Ingestor's endpoint. Returns that URL, or else why a gateway answers 404.
+/// `requested` is the namespace and name in the request's URL. `None`: it was captured elsewhere, as by a request bin.
 fn check_route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String, String> {
     let endpoint_path = paths::path_of(ingestor);
     let (namespace, name) =
@@ -347,7 +348,8 @@ fn check_route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String
     }
 }
 
-/// Creates the verifier of an entry of an Ingestor's `auth`, or returns why the entry accepts nothing.
+/// Creates the signature verifier of an entry of an Ingestor's `auth`, from the `data` of its Secret or from a plain
+/// list of keys. The error says why the entry would refuse every request.
 fn build_verifier(
     info: EndpointInfo<'_>,
     auth: &Auth,
@@ -356,7 +358,7 @@ fn build_verifier(
     let verifier = match keys {
         AuthKeys::Missing(what) => return Err(format!("{what} doesn't exist")),
         AuthKeys::Object(values) => {
-            Verifier::with_held(info, auth, values).map(|(verifier, _)| verifier)
+            Verifier::with_held(info, auth, values).map(|(verifier, _used_keys)| verifier)
         }
         AuthKeys::Values(values) => Verifier::at(info, auth, values),
     };

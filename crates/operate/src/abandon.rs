@@ -1,7 +1,6 @@
 //! `zen-fabric abandon`: gives up the events of a gateway that never comes back.
 //!
-//! They are taken out of the statuses, which is where the fleet remembers them. Nothing is deleted: if the
-//! gateway comes back with its volume after all, its events are processed.
+//! They are only removed from the statuses. If the gateway returns with its volume, its events are still processed.
 
 use std::{path::PathBuf, time::Duration};
 

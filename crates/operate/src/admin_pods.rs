@@ -1,5 +1,4 @@
-//! Finds the gateways and cores that run in a cluster, and sends requests to their admin ports: directly from
-//! within the cluster, and from elsewhere through its API server.
+//! Finds a cluster's gateways and cores, and calls their admin ports: directly from inside, else via the API server.
 
 use std::time::Duration;
 
@@ -22,7 +21,6 @@ const ADMIN_PORT: &str = "admin";
 /// Longest wait for a Pod's answer through `pods/proxy`. Behind a firewall, the API server would try for longer.
 const PROXY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A running Pod of a gateway or a core.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct AdminPod {
     namespace: String,

@@ -1,5 +1,4 @@
-//! `zen-fabric certify`: creates a certificate authority for a fleet, and the certificates of its cores and
-//! gateways.
+//! `zen-fabric certify`: creates a fleet's certificate authority, and the certificates of its cores and gateways.
 //!
 //! A fleet needs certificates that name each Pod. This command makes them where no other issuer is
 //! installed: `ca` once, `peer` beside each process.
@@ -159,6 +158,7 @@ fn create_ca() -> Result<Pair, ca::Error> {
     Authority::create(Some(SystemClock.now())).map(|(_, pair)| pair)
 }
 
+/// Creates a CA and writes it to `dir`. An existing CA is only validated. Returns the message for the user.
 fn ensure_ca_in_files(dir: &Path) -> Result<&'static str, Failure> {
     if dir.join("tls.crt").exists() || dir.join("tls.key").exists() {
         let object = format!("authority in {}", dir.display());

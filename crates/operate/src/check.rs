@@ -1,7 +1,6 @@
 //! `zen-fabric check`: checks whether a fleet is healthy, and says so by one exit code.
 //!
-//! It reads the Kubernetes API, and the metrics of each gateway and core: from a Pod directly, and from elsewhere
-//! through the API server.
+//! It reads the Kubernetes API and each gateway's and core's metrics: directly from a Pod, else via the API server.
 
 mod grants;
 mod incoming;
@@ -66,7 +65,6 @@ pub struct Args {
     output: Format,
 }
 
-/// Result of one check of the fleet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Finding {
     pub(super) ok: bool,
@@ -98,7 +96,8 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let deadline = SystemClock.instant() + args.timeout;
     let (findings, notes, healthy) = loop {
-        // Only the notes of the last round are printed.
+        // Standard error is buffered, so that only the last round's notes are printed. Both handles of standard output,
+        // `out` and `told`, are discarded.
         let mut notes = Vec::new();
         let mut quiet = Streams {
             input: &mut io::empty(),
@@ -182,8 +181,7 @@ async fn check_processes(
         }
     });
     let answers = join_all(requests).await;
-    // If all proxied requests fail, the API server can't reach Pods or the user lacks `pods/proxy`. That is no fault
-    // of the fleet, so it is only a note.
+    // If all proxied requests fail, Pods are unreachable or the user lacks `pods/proxy`. The fleet isn't at fault.
     if !runs_in_cluster
         && let Some(Err(why)) = answers.first()
         && answers.iter().all(Result::is_err)

@@ -16,7 +16,6 @@ use engine::retention::due::window_is_open;
 use ops::kube::failure::Failure as ApiFailure;
 use resources::observations::{Aging, Observations};
 
-/// Number of Observations on one page of a list.
 const PAGE_SIZE: u32 = 500;
 
 /// Pause between two deletions: at most 100 a second leave the API server time for others.
@@ -151,7 +150,8 @@ impl Selection {
         query
     }
 
-    /// Returns the selected Observations of one page, and the token of the next page.
+    /// Lists one page of Observations from the API server. Returns those to remove (`Aging` is an Observation cut down
+    /// to what deletion needs), and the continue token of the next page.
     async fn list_page(
         &self,
         observations: &Observations,
@@ -233,7 +233,7 @@ impl Selection {
     }
 }
 
-/// Removes an Observation, unless it is gone or another one has its name. Returns whether it was removed.
+/// Deletes an Observation, at the pace of `rate_limiter`. Returns false if it is gone (404) or has another UID (409).
 async fn remove_one(
     observations: &Observations,
     object: &Aging,

@@ -331,8 +331,8 @@ impl Drill<'_> {
         Ok(traffic)
     }
 
-    /// Stops the traffic, waits for its last Observations, and judges it. `findings` say how the fleet has recovered
-    /// from the disturbance, which `description` names.
+    /// Stops the test traffic, waits for its last Observations, and returns the drill's report. `disturbance` describes
+    /// what was done to the fleet, and `recovery_findings` how it has recovered.
     async fn conclude(
         &self,
         traffic: &Traffic,
@@ -346,6 +346,7 @@ impl Drill<'_> {
         traffic.finish(fixtures, max_wait).await?;
         let mut verdict = judge(&traffic.ledger(), timeline, &limits);
         verdict.checks.extend(findings);
+        let recovery_millis = timeline.recovery_time().map(millis);
         Ok(Report {
             version: report::VERSION,
             passed: verdict.passed(),
@@ -356,7 +357,7 @@ impl Drill<'_> {
             per_second: args.rate,
             at: jiff::Timestamp::from_second(self.started_at)?.to_string(),
             build: env!("CARGO_PKG_VERSION").to_owned(),
-            whole_after: timeline.recovery_time().map(millis),
+            whole_after: recovery_millis,
             verdict,
         })
     }

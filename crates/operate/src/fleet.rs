@@ -65,7 +65,6 @@ impl From<Failure> for Error {
     }
 }
 
-/// A fleet's `ShardMap`, and what else is known of the fleet.
 #[derive(Debug)]
 pub(crate) struct Fleet {
     pub(crate) map: ShardMapSpec,
@@ -93,7 +92,6 @@ impl Fleet {
         self.loads.is_some().then_some(load)
     }
 
-    /// Returns the current owner of each bucket.
     pub(super) fn current_owners(&self) -> BTreeMap<Bucket, Holder> {
         let grants = self.map.grants.iter();
         grants
@@ -110,15 +108,13 @@ pub(super) struct BucketLookup {
     pub(super) bucket: Bucket,
 }
 
-/// Reads the objects of one fleet from its cluster.
 pub(crate) struct FleetClient {
     pub(crate) client: Client,
     pub(crate) names: FleetNames,
 }
 
 impl FleetClient {
-    /// Connects to the cluster. Namespace and name of the fleet come from flags, else from variables, else from
-    /// defaults.
+    /// Connects to the cluster. The fleet's namespace and name come from flags, environment variables or defaults.
     pub(crate) async fn connect(
         kubeconfig: Option<&Path>,
         namespace: Option<&str>,
@@ -131,6 +127,7 @@ impl FleetClient {
             let name = flag.or_else(|| non_empty_variable(environment, variable));
             validated_name(name.unwrap_or(default))
         };
+        // `release` is the prefix of the fleet's object names. `owned` (by a Pod) matters only for writing Leases.
         let names = FleetNames {
             namespace: setting(namespace, "ZEN_FABRIC_NAMESPACE", &fleet.namespace)?.into(),
             release: setting(fleet_name, "ZEN_FABRIC_FLEET", &fleet.name)?.into(),
@@ -156,8 +153,7 @@ impl FleetClient {
             shard_map => shard_map?,
         };
         let map = text::read(shard_map.get("spec").unwrap_or(&Value::Null))?;
-        // Both are optional: without Leases the replicas' builds are unknown, and without Ingestors
-        // how much work each bucket is.
+        // Both are optional: Leases only add the replicas' builds, and Ingestors the load of each bucket.
         let mut note = |what, failure: &Failure| {
             drop(writeln!(streams.err, "note: can't read {what}: {failure}"));
         };

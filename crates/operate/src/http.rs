@@ -25,8 +25,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 /// Maximum size of an HTTP answer that is read, in bytes: a page of 500 dead letters' summaries is far below.
 const ANSWER_LIMIT: usize = 16 << 20;
 
-/// Longest time from an HTTP request to the last byte of its answer. A server may use up to 10 s of it to wait for
-/// the event's Observation, if the request asks for that (`Prefer: wait`).
+/// Time limit for a request and its whole answer. With `Prefer: wait`, a server may wait 10 s for the Observation.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a host name may take to resolve and a connection to open.

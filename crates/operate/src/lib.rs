@@ -1,5 +1,4 @@
-//! Implements the subcommands of `zen-fabric` that operate a running fleet, one file for each. Everything that a
-//! subcommand touches is passed in.
+//! Implements the subcommands that operate a running fleet, one file for each. All that they touch is passed in.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 

@@ -1,5 +1,4 @@
-//! Client for the admin port of a running process, which the command line finds by its data directory. The requests
-//! carry the admin token.
+//! Client for the admin port of a running process, which is found by its data directory. Requests carry its token.
 
 use std::path::Path;
 
@@ -36,7 +35,6 @@ pub enum Error {
     Unexpected { status: StatusCode, text: String },
 }
 
-/// Client for the admin port of one running process.
 #[derive(Debug)]
 pub struct Client {
     http: client::Client,

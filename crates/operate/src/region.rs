@@ -1,7 +1,6 @@
 //! `zen-fabric region`: shows which regions accept events, and empties a region before maintenance.
 //!
-//! A region is drained while a `ConfigMap` beside its fleet says so: its gateways look there, and tell the
-//! others.
+//! A region is drained while a `ConfigMap` beside its fleet says so. Its gateways read that and tell the others.
 
 mod drain;
 mod gateways;

@@ -62,11 +62,9 @@ pub(super) enum Error {
     Request(String, #[source] http::Error),
 }
 
-/// Client for the admin port of one core.
 #[derive(Debug)]
 pub(super) struct Replica {
     url: String,
-    /// Data directory that holds the core's admin token.
     data_dir: PathBuf,
     http: client::Client,
 }

@@ -1,8 +1,6 @@
-//! `zen-fabric ring`: shows which core owns which bucket, and why, and which buckets would move if the fleet
-//! changed.
+//! `zen-fabric ring`: shows which core owns which bucket and why, and what would move if the fleet changed.
 //!
-//! It only reads: the `ShardMap`, and in a cluster also the cores' Leases and the Ingestors.
-//! What it predicts is computed with the same code by which the leader decides.
+//! It only reads the `ShardMap`, and in a cluster Leases and Ingestors. It predicts with the leader's code.
 
 mod print;
 

@@ -89,6 +89,7 @@ fn parse_rate(text: &str) -> Result<f64, String> {
     }
 }
 
+/// Runs `zen-fabric send`: signs a webhook request, sends it `--repeat` times, and prints the results.
 pub async fn run(
     args: &Args,
     environment: &Environment,

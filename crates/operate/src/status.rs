@@ -74,7 +74,8 @@ fn print_gateway(gateway: &gateway::Status, out: &mut dyn io::Write) -> io::Resu
     )
 }
 
-/// Prints a summary of the fleet, a table of its cores, and one of the first Ingestors that follow objects or logs.
+/// Prints a summary of the fleet, a table of its cores, and a table of sources (Ingestors that watch objects or logs).
+/// `status.missing` has the gateways that don't answer, and `sources.first` only the beginning of a long list.
 fn print_fleet(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
     let (members, sources) = (&status.members, &status.sources);
     writeln!(out, "fleet     {}, region {}", status.fleet, status.region)?;
@@ -129,7 +130,8 @@ fn print_fleet(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the table row of an Ingestor that follows objects or logs of the cluster.
+/// Returns the table row of an Ingestor that watches objects or logs: its name, how many changes or lines it has seen,
+/// since when it lags, and the kind and end of the last gap in which it may have missed some.
 fn source_row(source: &Follower) -> [String; 4] {
     let last_gap = source.last_gap.as_ref();
     [
@@ -140,6 +142,8 @@ fn source_row(source: &Follower) -> [String; 4] {
     ]
 }
 
+/// Returns the table row of a core. `holder` is its `pod#incarnation`, `epochs` the `ShardMap` versions that assigned
+/// its buckets, `gate` whether it may write, and `link` whether the answering core reaches it.
 fn member_row(member: &Member) -> [String; 10] {
     let mut epochs = member.epochs.keys();
     let epochs = match (epochs.next(), epochs.next_back()) {

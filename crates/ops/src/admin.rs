@@ -6,8 +6,7 @@
 //!                               the journal is open
 //! ```
 //!
-//! The token travels in plain HTTP, so the guarded part answers loopback alone; in a cluster that
-//! is what `kubectl port-forward` gives.
+//! The token travels in plain HTTP, so guarded routes answer only on loopback. In a cluster: `kubectl port-forward`.
 
 mod connections;
 pub mod events;
@@ -48,15 +47,13 @@ use self::connections::{Connection, Connections};
 use super::{metrics, ready::Readiness};
 use base::tasks::Tasks;
 
-/// Maximum number of open connections to the admin port. Kubelet probes, Prometheus and a few people need fewer.
-/// With up to 16 KiB of buffers each, these take 4 MiB at most.
+/// Maximum connections to the admin port: 4 MiB at 16 KiB of buffers each. Probes, Prometheus and people need fewer.
 const MAX_CONNECTIONS: usize = 256;
 
 /// Maximum size of a request's header on the admin port; also the size of a connection's buffer.
 const MAX_HEADER: usize = 16 << 10;
 
-/// Number of requests to `/metrics` that are answered at once; further ones wait. So a kubelet probe is never held
-/// up by many of them.
+/// Number of `/metrics` requests that are answered at once. Others wait, so that they never hold up a kubelet probe.
 const MAX_CONCURRENT_SCRAPES: usize = 1;
 
 /// Time limit from the first byte of a request's header to its last.
@@ -75,7 +72,6 @@ pub struct Probes {
     pub registry: Registry,
 }
 
-/// The admin port could not be opened.
 #[derive(Debug, thiserror::Error)]
 #[error("listen on {address} for probes and metrics; another --admin-port may be free")]
 pub struct BindError {
@@ -121,7 +117,7 @@ impl Admin {
 pub struct Late(Arc<OnceLock<Router>>);
 
 impl Late {
-    /// Returns a router that answers 503 until [`Late::attach`] is called, and then passes every request on.
+    /// Returns a router that forwards each request to the one given to [`Self::attach`], and answers 503 until then.
     pub fn routes(&self) -> Router {
         Router::new()
             .fallback(forward_if_attached)

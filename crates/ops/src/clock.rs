@@ -1,9 +1,8 @@
 //! Gives a process the right time: that of its machine, or that of the API server if the two differ.
 //!
-//! Processes compare times that others wrote: when an object was created, when an event was accepted,
-//! when a window ends. The API server is the one clock that all of them can see. A machine whose clock is
-//! wrong therefore changes nothing but the log, which names it. Who owns what never depends on the time of
-//! day; see `docs/dev/algorithms.md`.
+//! Processes compare times that others wrote, such as when an event was accepted or a window ends. The API server is
+//! the one clock that all of them see. So a machine's wrong clock changes nothing, and is only logged. Ownership never
+//! depends on the time of day; see `docs/dev/algorithms.md`.
 
 use std::{
     sync::{
@@ -15,9 +14,8 @@ use std::{
 
 use base::{Millis, time::Clock};
 
-/// Largest difference between the clocks of this machine and the API server that is ignored, in milliseconds. It is
-/// well above the error of a measurement (a second, and the time that the answer took), and far below every
-/// duration that users set.
+/// Largest ignored skew between this machine's clock and the API server's, in milliseconds. It is well above the error
+/// of a measurement (a second plus the answer's latency), and far below every duration that users set.
 pub const TOLERATED: i64 = 5_000;
 
 /// One comparison of clocks: the API server's time, and this machine's time before and after the server was asked.
@@ -42,15 +40,15 @@ pub struct FleetClock {
 const UNSET: i64 = i64::MIN;
 
 impl Reading {
-    /// Returns by how many milliseconds the machine's clock is ahead of the API server's. Negative if it is behind,
-    /// and 0 if the two may be equal.
+    /// Returns the clock skew in milliseconds: positive if this machine's clock is ahead of the API server's, negative
+    /// if it is behind, and 0 if the two may be equal.
     #[must_use]
     pub const fn ahead(&self) -> i64 {
-        // The server's time is rounded down to the second. The server read it between this machine's times `asked`
-        // and `answered`.
+        let (request_sent_at, response_received_at) = (self.asked.0, self.answered.0);
+        // The server read its time between request and response, and rounded it down to the second.
         let server_at_latest = self.server.0.saturating_add(999);
-        let min_offset = self.asked.0.saturating_sub(server_at_latest);
-        let max_offset = self.answered.0.saturating_sub(self.server.0);
+        let min_offset = request_sent_at.saturating_sub(server_at_latest);
+        let max_offset = response_received_at.saturating_sub(self.server.0);
         if min_offset <= 0 && max_offset >= 0 {
             return 0;
         }
@@ -60,6 +58,7 @@ impl Reading {
 }
 
 impl FleetClock {
+    /// Creates a clock that shows the time of `local` until [`Self::set`] corrects it by the API server's time.
     #[must_use]
     pub fn new(local: Arc<dyn Clock>) -> Self {
         Self {

@@ -1,10 +1,8 @@
-//! Escapes control and direction characters in output for people. Senders choose some of its text, and a terminal
-//! would obey these characters instead of showing them.
+//! Escapes control and bidi characters in output for people: senders choose some of it, and terminals interpret them.
 
 use std::io::{self, Write};
 
-/// Writer that replaces control characters and direction characters by escapes such as `\u202e`, which are the same
-/// text in JSON. Line ends and tabs are written unchanged.
+/// Writer that escapes control and bidi characters as JSON does, such as `\u202e`. Line ends and tabs stay unchanged.
 #[derive(Debug)]
 pub struct Escaped<W>(pub W);
 
@@ -20,7 +18,7 @@ pub fn is_obeyed(char: char) -> bool {
 }
 
 impl<W: Write> Write for Escaped<W> {
-    /// Escapes the characters that a terminal would interpret. Writes the result at once, so a log line stays whole.
+    /// Escapes the characters that a terminal would interpret. Uses a single write, so that a log line stays whole.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut escaped = Vec::with_capacity(bytes.len());
         for chunk in bytes.utf8_chunks() {

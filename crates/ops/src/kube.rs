@@ -1,8 +1,7 @@
 //! Calls the Kubernetes API: with one client, and one way to make a call.
 //!
-//! The client's own retry is off and every failure comes back as a [`failure::Failure`] with the
-//! server's code, reason and `Retry-After`: what a failure means is decided in one place, the
-//! engine's `verdict`.
+//! The client's own retry is off. Every failure comes back as a [`failure::Failure`] with the server's code, reason and
+//! `Retry-After`, and only the engine's `verdict` decides what it means.
 
 pub mod accounts;
 pub mod call;

@@ -1,5 +1,4 @@
-//! Services that every process needs to be operated: clock, disk, tasks, output, metrics, telemetry and the admin
-//! server.
+//! Services that every process needs: clock, disk, tasks, output, metrics, telemetry and the admin server.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 

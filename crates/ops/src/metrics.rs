@@ -1,8 +1,7 @@
 //! Creates the registry of metrics that `/metrics` serves, with the metrics that every process has.
 //!
-//! Crates register their own metrics into the registry that they are given; label values are enums
-//! or static words, so that the number of series is bounded. A metric that names Ingestors has the label
-//! [`INGESTOR`], and tells of a bounded number of them.
+//! Crates register their own metrics in the registry that they are given. Label values are enums or static words, which
+//! bounds the series. A metric that names Ingestors has the label [`INGESTOR`], and covers a bounded number of them.
 
 pub mod gates;
 pub mod journal;
@@ -32,7 +31,6 @@ pub const STEP_BUCKETS: &[f64] = &[
 pub struct Registrar<'a>(pub &'a Registry);
 
 impl Registrar<'_> {
-    /// Registers a metric, and returns it.
     pub fn put<C: Collector + Clone + 'static>(self, metric: C) -> prometheus::Result<C> {
         self.0.register(Box::new(metric.clone()))?;
         Ok(metric)
@@ -105,8 +103,8 @@ impl Collector for WithoutNames {
     }
 }
 
-/// Returns a view of a registry without the metrics that name Ingestors or Destinations, for readers who may not
-/// know which there are.
+/// Returns a view of a registry without the metrics whose labels name an Ingestor or a Destination. It is for scrapers
+/// that aren't authorized to see these names.
 pub fn nameless(registry: Registry) -> prometheus::Result<Registry> {
     let view = Registry::new();
     view.register(Box::new(WithoutNames(registry)))?;

@@ -1,5 +1,4 @@
-//! Writes the standard output of a process that runs until a signal, on a thread of its own. A pipe that nobody
-//! reads fills up, and then holds up that thread and nothing else.
+//! Writes a long-running process's standard output on a thread of its own, so that a full pipe blocks nothing else.
 
 use std::{
     io::{self, Write},
@@ -16,8 +15,7 @@ use tracing::warn;
 /// Maximum number of texts that wait to be written. Further ones are dropped.
 const QUEUE_CAPACITY: usize = 64;
 
-/// Maximum time for which [`Printer::tell`] waits until somebody reads the process's output. A reader that works
-/// needs only milliseconds.
+/// How long [`Printer::tell`] waits until somebody reads the output. A working reader needs only milliseconds.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Writes texts to the process's output in order, on a thread of its own.

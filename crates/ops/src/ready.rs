@@ -1,7 +1,6 @@
 //! Tracks whether a process is ready: it has a set of named gates, all of which must be open.
 //!
-//! Each component makes its gates when it is built and opens them when its caches are filled, so
-//! `/readyz` can say what is still waited for.
+//! Each component creates its gates at its start and opens them once its caches are filled. `/readyz` lists shut ones.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -38,7 +37,7 @@ impl Readiness {
         gate
     }
 
-    /// Returns the name and the reason of each failing readiness check ("gate"). Empty if the process is ready.
+    /// Returns the name and the reason of each failing readiness check. Empty if the process is ready.
     #[must_use]
     pub fn waiting(&self) -> Vec<(&'static str, String)> {
         let gates = self.gates().into_iter();

@@ -64,8 +64,7 @@ pub struct Entry {
     /// Number of the event among all recent ones. It rises with each event, also across restarts.
     pub id: u64,
     pub kept: Arc<RecentEvent>,
-    /// The event's row on the web page, and whether the row can't change any more. `None` until somebody has looked
-    /// at the page.
+    /// The event's row on the web page, and whether it is final. `None` until somebody has looked at the page.
     pub row: Option<(Row, bool)>,
 }
 
@@ -142,13 +141,13 @@ impl Recent {
         self.store.lock().insert(recent, self.max_bytes);
     }
 
-    /// Returns the newest events of an Ingestor, newest first. With an empty name, returns those of all Ingestors.
+    /// Returns up to `limit` recent events, newest first, of the Ingestor `namespace/name`, or of all if that is empty.
     #[must_use]
     pub fn newest(&self, ingestor: &str, limit: usize) -> Vec<Entry> {
         let store = self.store.lock();
         let entries = store.entries.values().rev();
-        let matching =
-            entries.filter(|entry| ingestor.is_empty() || *entry.kept.ingestor == *ingestor);
+        let is_wanted = |event: &RecentEvent| ingestor.is_empty() || *event.ingestor == *ingestor;
+        let matching = entries.filter(|entry| is_wanted(&entry.kept));
         matching.take(limit).cloned().collect()
     }
 

@@ -2,11 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Measured values of one quantity.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Samples(Vec<f64>);
 
-/// Statistics of measured values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Summary {
     pub count: usize,

@@ -1,5 +1,4 @@
-//! Stops the process on a signal. After the first signal the process finishes its work, and a second Ctrl-C ends it
-//! at once.
+//! Stops the process on a signal. After the first one it finishes its work, and a second Ctrl-C ends it at once.
 //!
 //! A second SIGTERM changes nothing: a child may get one from its parent and another when its whole
 //! process group or cgroup is signalled. Who wants an end at once has SIGKILL.

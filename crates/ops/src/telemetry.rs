@@ -1,11 +1,9 @@
 //! Writes logs to standard error and, if an endpoint is configured, sends traces by OTLP.
 //!
-//! Spans for traces carry the target [`TRACES`]; the log's filter turns that target off, so that
-//! without an endpoint nobody is interested in such a span and making one costs a load and a
-//! branch. With one, finished spans go through a bounded queue to a thread of their own: when the
-//! collector is slow or away the queue overflows and spans are dropped, and the data path never
-//! waits. A collector behind `https` is trusted by the platform's roots (on Linux also those of
-//! `SSL_CERT_FILE`).
+//! Spans for traces have the target [`TRACES`], which the log's filter turns off. So without an endpoint, a span costs
+//! only a load and a branch. With one, finished spans go through a bounded queue to a thread of their own. If the
+//! collector is slow or away, spans are dropped, and the data path never waits. A collector behind `https` is trusted
+//! by the platform's roots (on Linux also those of `SSL_CERT_FILE`).
 
 pub mod context;
 
@@ -35,9 +33,8 @@ use super::escaped::Escaped;
 /// Name of the tracing target of spans that are made for traces only, not for logs.
 pub const TRACES: &str = "zen_fabric_traces";
 
-/// Log target of the Kubernetes client that is off, unless a log filter names it. The client logs an error there
-/// for each failed connection, ten a second while a server is away. The caller logs the same failure, with its
-/// cause.
+/// Log target of the Kubernetes client, off unless a log filter names it. It has an error for each failed connection,
+/// ten a second while a server is away. The caller logs the same failure, with its cause.
 const NOISY_TARGET: &str = "kube_client::client::builder";
 
 /// Maps the module names that users write in log filters to the crates that contain these modules. If no other
@@ -79,8 +76,7 @@ pub enum Error {
         #[source]
         source: opentelemetry_otlp::ExporterBuildError,
     },
-    /// A header for the trace collector is not `name=value`. The error has its number, and not its value, which may
-    /// be secret.
+    /// The trace collector's header with this number isn't `name=value`. Its value may be secret, and isn't shown.
     #[error("a header for the collector is not a list of name=value: entry {0}")]
     Header(usize),
     /// Another subscriber is installed already.

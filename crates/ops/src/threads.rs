@@ -12,8 +12,7 @@ use base::tasks::Tasks;
 /// some senders would wait longer for their answers than others who came later.
 const GLOBAL_QUEUE_INTERVAL: u32 = 8;
 
-/// Number of tasks after which a thread of a tokio runtime checks its sockets for new data. The default, 61 tasks,
-/// takes longer than a commit of the journal.
+/// Number of tasks after which a tokio thread polls its sockets. The default, 61, takes longer than a journal's commit.
 const EVENT_INTERVAL: u32 = 16;
 
 /// Threads with a Tokio runtime of their own, which ends when this is dropped.

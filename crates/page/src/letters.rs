@@ -14,8 +14,7 @@ use ops::recent::{Kind, Row};
 /// Maximum number of dead letters that the page's server remembers, beside the oldest one of each Ingestor.
 const MAX_NEWEST: usize = 500;
 
-/// Maximum number of dead letters that are read from the journal at once. Their bodies are read from disk with them,
-/// and the admin port drops a request after 10 seconds.
+/// Maximum number of dead letters per read. Their bodies come from disk, and the admin port drops a request after 10 s.
 pub const BATCH_SIZE: usize = 50;
 
 /// Time after which a request reads no more dead letters. The next request reads on.
@@ -44,8 +43,9 @@ impl DeadLetterScan {
 
     /// Adds the next batch to a scan of the journal's dead letters, which may span several HTTP requests.
     ///
-    /// Returns `Break` when the scan is complete (a short batch) or this request's time is up. `Break(Some(..))` has
-    /// the dead letters that the page shows from now on. With `Break(None)` it keeps those of the previous scan.
+    /// - `Continue`: the caller reads another batch.
+    /// - `Break(Some(..))`: the page shows these dead letters. The scan is complete, or the first scan is paused.
+    /// - `Break(None)`: this request's time is up, and the page keeps the result of the previous scan.
     pub fn add_batch(
         &mut self,
         batch: Vec<LetterSummary>,
@@ -146,7 +146,7 @@ impl DeadLetters {
             }
             None => return,
         };
-        // The page shows "`word`: `rest`", in a colour that depends on `kind`.
+        // `kind` sets the row's colour (`Kind::None` is neutral). `word` is its label, and `rest` the text after that.
         row.kind = kind;
         row.word = "Not processed";
         row.rest = detail;

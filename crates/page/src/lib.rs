@@ -1,5 +1,4 @@
-//! Serves a page on the admin port that shows the latest events and their results, and on which users can try a
-//! changed mapping.
+//! Serves a page on the admin port that shows the latest events with their results, and dry-runs changed mappings.
 //!
 //! ```text
 //!  ops::recent ────────────▶ rows ─┐

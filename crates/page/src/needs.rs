@@ -1,5 +1,4 @@
-//! Selects the problems that need a person, for the top of the page: at most three, the most urgent first. It does
-//! no I/O.
+//! Selects at most three problems that need a person, the most urgent first, for the top of the page. Does no I/O.
 
 use std::time::Duration;
 
@@ -27,7 +26,6 @@ pub struct Endpoint {
     pub backlog_since: Option<Millis>,
     /// Why a core can't write the events, as the Ingestor's status says.
     pub blocked_reason: Option<String>,
-    /// Number of dead letters that nobody has processed again.
     pub dead_letter_count: u64,
     /// Time and reason of the failure to process the oldest dead letter.
     pub oldest_dead_letter: Option<(Millis, String)>,

@@ -4,7 +4,6 @@ use decide::pipeline::{Decision, Verdict};
 use journal::End;
 use ops::recent::{Kind, Row};
 
-/// State of an event's processing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     Waits,
@@ -15,10 +14,10 @@ pub enum Progress {
     Repeated,
 }
 
-/// Creates the row for an event in the page's list. `decision` has the Observations that the Ingestor's rules make
-/// of the event. `None`: its payload wasn't kept, or the rules have changed since it was accepted.
+/// Creates the row that says what became of an event: a label, a detail and a colour (`Kind::None` is neutral).
 ///
-/// The page shows the row's result as "`word`: `rest`", in a colour that depends on `kind`.
+/// `decision` is the result of the Ingestor's mapping for the event. It is `None` if the payload wasn't kept, or if the
+/// mapping has changed since the event was accepted.
 #[must_use]
 pub fn event_row(progress: Progress, decision: Option<&Decision>) -> Row {
     let (mut observations, mut failure, mut filter) = (Vec::new(), None, None);

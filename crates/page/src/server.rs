@@ -48,8 +48,7 @@ const MAX_MAPPING_BYTES: usize = 64 * 1_024;
 /// Maximum number of bytes that the page shows of a payload that isn't text.
 const MAX_HEX_BYTES: usize = 1_024;
 
-/// Content security policy of the page. Scripts and styles come only from the server, and no text can become
-/// markup.
+/// Content security policy of the page: scripts and styles come only from the server, and no text becomes markup.
 const CSP: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
     frame-ancestors 'none'; base-uri 'none'; form-action 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
@@ -67,7 +66,6 @@ pub struct Page {
     pub gateway_name: String,
     /// Time for which the journal keeps dead letters.
     pub dead_letter_ttl: Duration,
-    /// Start time of the gateway's process.
     pub started_at: Millis,
     pub state: ServerState,
 }
@@ -85,9 +83,8 @@ pub struct ServerState {
 #[derive(Debug, Default)]
 struct Cache {
     mappings: HashMap<IngestorUid, Mapping>,
-    /// For each Ingestor with unprocessed events: a time, and the total number of processed events at which all
-    /// events that waited at that time are done. Once the Ingestor has reached this number, both are set again for
-    /// the events that wait then.
+    /// For each Ingestor with a backlog: a time, and the processed count at which the events that waited then are done.
+    /// Once the Ingestor reaches this count, both are set again for the events that wait then.
     backlogs: HashMap<IngestorUid, (Millis, u64)>,
     dead_letters: DeadLetters,
 }
@@ -213,7 +210,8 @@ async fn json_in_background<T: Serialize + Send + 'static>(
 }
 
 impl Page {
-    /// Returns the page's data: the headline, and rows for recent events, refused requests and dead letters.
+    /// Returns the page's data: a headline, problems that need a person (`needs`), the number of stored Observations,
+    /// and rows for recent events, refused requests and dead letters. `isNew` says that no request has come yet.
     fn events_json(&self, query: &EventsQuery) -> Value {
         let ingestor = query.ingestor.as_str();
         let facts = self.fact_source.all().into_iter();
@@ -224,8 +222,8 @@ impl Page {
         let mut recent_events = self.recent.newest(ingestor, MAX_ROWS);
         // A failed event whose payload was too large for memory is listed as a dead letter instead, because that row
         // can load the payload from the journal.
-        recent_events.retain(|Entry { kept, .. }| {
-            kept.has_payload || kept.is_repeat || !dead_ids.contains(&kept.record.id)
+        recent_events.retain(|Entry { kept: event, .. }| {
+            event.has_payload || event.is_repeat || !dead_ids.contains(&event.record.id)
         });
         // A dead letter gets a row unless its event has one already. The row of a repeated delivery doesn't count,
         // because it doesn't show the failure.
@@ -316,12 +314,13 @@ impl Page {
     /// Returns the row that says what became of a recent event. The row is cached with the event until its progress
     /// changes.
     fn result_row(&self, entry: &Entry) -> Row {
-        let record = &entry.kept.record;
+        let event = &entry.kept;
+        let record = &event.record;
         let progress = match &entry.row {
             Some((row, is_final)) if *is_final => return row.clone(),
-            _ if entry.kept.is_repeat => Progress::Repeated,
-            // `ended` waits for the event's outcome, so it is polled only once. If it is pending, the browser's next
-            // request tries again.
+            _ if event.is_repeat => Progress::Repeated,
+            // `ended` waits for the event's outcome, and gives `None` if the journal has forgotten it. It is polled
+            // only once: if it is pending, the browser's next request tries again.
             _ => match self.journal.ended(record.id).now_or_never() {
                 None => Progress::Waits,
                 Some(Some(ended)) => Progress::Ended(ended.end),
@@ -332,27 +331,26 @@ impl Page {
         if let (Some((row, _)), Progress::Waits) = (&entry.row, progress) {
             return row.clone();
         }
-        let decision = entry.kept.has_payload.then(|| self.rerun_mapping(record));
+        let decision = event.has_payload.then(|| self.rerun_mapping(record));
         let row = rows::event_row(progress, decision.flatten().as_ref());
         let is_final = progress != Progress::Waits;
         self.recent.cache_row(entry.id, row.clone(), is_final);
         row
     }
 
-    /// Returns the row of a recent event as the browser receives it. The row shows a failure if the event has a dead
-    /// letter.
+    /// Returns a recent event's row with its id, time and Ingestor, as the browser receives it. It has no extra fields
+    /// (`facts`). A dead letter marks the row of the first delivery as failed, but not those of repeated deliveries.
     fn list_row(&self, entry: &Entry) -> ListRow {
         let mut row = self.result_row(entry);
-        if !entry.kept.is_repeat {
-            let cache = self.state.cache.lock();
-            cache
-                .dead_letters
-                .mark_row_if_failed(&mut row, entry.kept.record.id);
+        let event = &entry.kept;
+        if !event.is_repeat {
+            let (cache, record_id) = (self.state.cache.lock(), event.record.id);
+            cache.dead_letters.mark_row_if_failed(&mut row, record_id);
         }
         ListRow {
             id: entry.id.to_string(),
-            at: entry.kept.record.event.accepted_at.0,
-            ingestor: entry.kept.ingestor.to_string(),
+            at: event.record.event.accepted_at.0,
+            ingestor: event.ingestor.to_string(),
             row,
             facts: Vec::new(),
         }
@@ -393,8 +391,8 @@ impl Page {
             let tally = tallies.get(uid).copied().unwrap_or_default();
             let cache = self.state.cache.lock();
             if tally.backlog > 0 {
-                // A backlog is (start time, processed count at which the events that waited then are done). Once that
-                // count is reached, a new backlog begins with the events that wait now.
+                // The cache has `(since, done_at_count)`. The events that waited at the time `since` are done when the
+                // processed count reaches `done_at_count`. The pair then starts anew for the events that wait now.
                 let previous = cache.backlogs.get(uid).copied();
                 let processed = processed_count(&tally);
                 let ongoing = previous.filter(|(_, target_count)| processed < *target_count);
@@ -424,8 +422,8 @@ const fn processed_count(tally: &Tally) -> u64 {
     tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered + tally.damaged
 }
 
-/// Returns one row of the web page for each reason for which an endpoint has refused requests. A row shows its
-/// result as "`word`: `rest`", and its `facts` once the user opens it.
+/// Returns one row of the web page for each reason for which an Ingestor's endpoint has refused requests. `word` is the
+/// result's label, and `rest` its detail. `facts` are the fields that appear when the user expands the row.
 fn refusal_rows(endpoint: &Endpoint) -> impl Iterator<Item = ListRow> {
     endpoint.refused.iter().map(|refused| ListRow {
         id: format!("refused/{}/{}", endpoint.name, refused.reason),
@@ -445,8 +443,8 @@ fn refusal_rows(endpoint: &Endpoint) -> impl Iterator<Item = ListRow> {
     })
 }
 
-/// Returns the web page's row for a dead letter whose event is too old or too large to be among the recent events. A
-/// row shows its result as "`word`: `rest`", and its `facts` once the user opens it.
+/// Returns the web page's row for a dead letter whose event is too old or too large to be among the recent events.
+/// `word` is the result's label, and `rest` its detail. `facts` are the fields that appear when the user expands it.
 fn dead_letter_row(ingestor: String, dead_letter: LetterSummary) -> ListRow {
     let failure = dead_letter.letter;
     ListRow {

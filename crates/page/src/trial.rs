@@ -1,5 +1,4 @@
-//! Tries a changed mapping, the rules by which an Ingestor's events become Observations, on events that came. It does
-//! no I/O, but reads a clock to end a long attempt.
+//! Dry-runs a changed mapping (the rules that make Observations of events). Does no I/O, but reads a clock to time out.
 
 use std::time::Duration;
 
@@ -18,7 +17,6 @@ const TIME_LIMIT: Duration = Duration::from_millis(500);
 /// Parts of an Ingestor's `spec` that users can change on the page to try them.
 const MAPPING_KEYS: [&str; 4] = ["explode", "normalize", "filters", "dedup"];
 
-/// A mistake in the text of a changed mapping.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Mistake {
     /// Number of the line, from 1. `None`: the mistake belongs to no single line.
@@ -44,7 +42,6 @@ pub struct Case {
     pub after: &'static str,
 }
 
-/// Result of trying a changed mapping.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Outcome {
@@ -131,8 +128,8 @@ pub fn dry_run(
     outcome
 }
 
-/// Compiles the spec in force with its mapping replaced by the YAML in `text`. A key of the mapping that `text` lacks
-/// has its default. Also returns the parsed YAML, which knows the line of each field.
+/// Compiles an Ingestor's active spec with its mapping (`explode`, `normalize`, `filters`, `dedup`) replaced by the
+/// YAML in `text`. Omitted keys get their defaults. Also returns the parsed YAML, which knows each field's line.
 fn compile(text: &str, in_force: &DecisionSpec) -> Result<(Document, Compiled), Vec<Mistake>> {
     let mistake = |line, message| vec![Mistake { line, message }];
     let input = Input {

@@ -1,5 +1,4 @@
-//! Provides the Kubernetes API that `zen-fabric dev` uses: the embedded one, or that of a cluster by its
-//! kubeconfig.
+//! Provides the Kubernetes API of `zen-fabric dev`: the embedded one, or that of a cluster by its kubeconfig.
 
 use std::{path::PathBuf, sync::Arc};
 

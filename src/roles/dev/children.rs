@@ -36,15 +36,13 @@ use crate::roles::{
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
 use coordination::names::PodName;
 
-/// Pause between the end of a core's process and its next start. It is long enough to see other cores take over its
-/// buckets.
+/// Pause before an ended core is started again. It is long enough to see other cores take over its buckets.
 const RESTART_DELAY: Duration = Duration::from_secs(2);
 
 /// Interval at which `dev` looks for the ready file of a core that it has started.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Maximum number of messages about ended and restarted cores that may wait to be printed; further ones are
-/// dropped.
+/// Maximum number of unprinted messages about ended and restarted cores; further ones are dropped.
 const MAX_EVENTS: usize = 64;
 
 /// A child process, as the ready file of `dev` lists it.
@@ -75,7 +73,6 @@ pub(super) enum ChildEvent {
     },
 }
 
-/// The child processes of `dev`.
 pub(super) struct Children {
     shared: Arc<Shared>,
     running_changes: Mutex<watch::Receiver<BTreeMap<u16, ChildInfo>>>,
@@ -104,7 +101,6 @@ struct Pod {
     shared: Arc<Shared>,
 }
 
-/// Fields of a child's ready file.
 #[derive(Debug, Deserialize)]
 struct Ready {
     pid: u32,
@@ -223,7 +219,7 @@ impl Pod {
         }
     }
 
-    /// Lists a child process while it runs, and reports its end unless `dev` has stopped it.
+    /// Registers a child process in `running` until it exits. Reports the exit unless `dev` itself has stopped it.
     async fn run_once(&self, mut child: Child) {
         let Shared { running, clock, .. } = &*self.shared;
         let pid = child.id().unwrap_or_default();

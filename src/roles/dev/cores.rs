@@ -50,7 +50,8 @@ struct TakeoverMessages {
     lines: VecDeque<String>,
 }
 
-/// Returns the names of the readiness gates about its cores that `dev` must meet to count as ready.
+/// Returns the names of the readiness checks that `dev` has for its cores. A single core runs in this process and
+/// brings its own checks. Several run as child processes, and share one check.
 pub(super) fn gates(fleet: &config::Fleet) -> Vec<&'static str> {
     if fleet.replicas == 1 {
         replica::GATES.to_vec()

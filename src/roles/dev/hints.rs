@@ -1,5 +1,4 @@
-//! Writes the text that `zen-fabric dev` prints when it accepts events: addresses, and commands that are ready to
-//! paste.
+//! Writes the text that `zen-fabric dev` prints when it accepts events: addresses, and commands to paste.
 
 use std::{fmt, path::Path};
 

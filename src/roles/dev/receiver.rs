@@ -1,5 +1,4 @@
-//! Receives the messages of the sample Destination, as a chat would, so that `zen-fabric dev` can print them on the
-//! terminal.
+//! Receives the sample Destination's messages, as a chat would, so that `zen-fabric dev` can print them.
 
 use axum::{Json, Router, extract::State, routing::post};
 use ipnet::IpNet;
@@ -12,8 +11,7 @@ use tracing::warn;
 
 use base::tasks::Tasks;
 
-/// Maximum number of the sample Destination's messages that wait to be printed on the terminal. Further ones are
-/// refused, and sent again later.
+/// Maximum number of unprinted messages of the sample Destination. Further ones are refused, and sent again later.
 const MAX_MESSAGES: usize = 16;
 
 /// Text before each line of a message from the sample Destination on the terminal.

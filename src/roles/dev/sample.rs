@@ -1,5 +1,4 @@
-//! Creates the objects that `zen-fabric dev` puts into the API at its first start: the CRDs, and an Ingestor to
-//! try.
+//! Creates the objects that `zen-fabric dev` puts into the API at its first start: the CRDs and a sample Ingestor.
 
 use std::time::Duration;
 
@@ -33,9 +32,8 @@ const INGESTOR: &str = include_str!("../../../examples/quickstart.yaml");
 /// Name of the sample Destination, which sends Observations to the terminal of `dev`, and of its Secret.
 const CHAT: &str = "terminal";
 
-/// Annotation in which `kubectl apply` stores the applied file, to learn which fields a newer file has dropped.
-/// `dev` sets it on the sample Ingestor. Otherwise, a user who applies another Ingestor of the same name would get
-/// a mix of both, which the API server refuses.
+/// Annotation in which `kubectl apply` stores the applied file, to learn which fields a newer one drops. Without it,
+/// applying another Ingestor of the sample's name would give a mix of both, which the API server refuses.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// Maximum time until the API server serves a newly installed CRD; a real one takes about a second.
@@ -109,18 +107,14 @@ pub(super) async fn require_crds(client: &Client) -> Result<(), Error> {
     Ok(())
 }
 
-/// Annotation on the sample's namespace that says whether all sample objects were created. A namespace without it
-/// was not made by `dev`.
+/// Annotation on the sample's namespace: whether all sample objects were created. Absent if `dev` didn't create it.
 const PROGRESS: &str = "zen.io/dev-sample";
-/// Value of the annotation [`PROGRESS`] while sample objects may be missing, because the process that creates them
-/// may have been interrupted.
+/// Value of [`PROGRESS`] while sample objects may be missing, because their creation may have been interrupted.
 const IN_PROGRESS: &str = "begun";
-/// Value of the annotation [`PROGRESS`] once every sample object has been created. If one is missing later, a user
-/// has deleted it, and it isn't created again.
+/// Value of [`PROGRESS`] once every sample object was created. One that a user deletes later isn't created again.
 const COMPLETE: &str = "made";
 
-/// Annotation on the sample's Secret: the digest of the value that `dev` has generated. If it doesn't match, a user
-/// has put another value there.
+/// Annotation with the digest of the generated value of the sample's Secret. A mismatch shows that a user replaced it.
 const DIGEST: &str = "zen.io/dev-sample-sha256";
 
 /// Creates the sample objects if the namespace `demo` does not exist yet, or was left half-made. A sample that was
@@ -134,7 +128,9 @@ pub(super) fn seed<'a>(
     Box::pin(create_sample(client, chat_url))
 }
 
-/// Does the work of [`seed`]. The namespace's annotation [`PROGRESS`] says what is left to do.
+/// Creates the sample's namespace, Secret, Ingestor and Destination, unless an earlier start has completed that.
+/// Returns the generated webhook secret. `None`: the namespace isn't `dev`'s, the Ingestor or the Secret was deleted,
+/// or a user has replaced the secret.
 async fn create_sample(client: &Client, chat_url: &str) -> Result<Option<String>, Error> {
     let namespaces: Api<Namespace> = Api::all(client.clone());
     let stored = namespaces.get_opt(NAMESPACE).await;
@@ -182,8 +178,8 @@ async fn create_sample(client: &Client, chat_url: &str) -> Result<Option<String>
     Ok(secret.and_then(generated_secret_value))
 }
 
-/// Writes the URL `chat_url`, at which this process receives the messages of the sample Destination, into the
-/// Destination's Secret. The URL's port changes with each start.
+/// Writes `chat_url`, at which this process receives the sample Destination's messages, into the Secret that has the
+/// Destination's name. The URL's port changes with each start.
 async fn point_destination_at(
     destinations: &Api<Destination>,
     secrets: &Api<Secret>,
@@ -293,7 +289,7 @@ fn is_unchanged_older_sample(stored: &Ingestor, sample: &Ingestor) -> bool {
     !stored.annotations().contains_key(LAST_APPLIED) && stored.spec == earlier
 }
 
-/// Creates a Secret with 160 random bits, as hexadecimal text.
+/// Builds the sample's Secret with 160 random bits in hex. An annotation has their digest, to detect later changes.
 fn new_secret() -> Secret {
     let bytes: [u8; 20] = rand::rng().random();
     let value = hex(&bytes);

@@ -1,8 +1,6 @@
-//! Measures how long it takes until the buckets (shards) of a dead core have other owners, which `zen-fabric dev`
-//! prints. This code does no I/O.
+//! Measures how long the buckets (shards) of a dead core take to get other owners, for `dev` to print. Does no I/O.
 //!
-//! A death is noted with the moment at which it was seen. Each later map says which buckets the
-//! dead core still owns; when there are none, the takeover is complete.
+//! A death is recorded with its time. The takeover is complete with the first map in which that core owns nothing.
 
 use std::{
     collections::BTreeMap,
@@ -32,8 +30,7 @@ struct Death {
     buckets: BTreeMap<Bucket, Holder>,
 }
 
-/// A completed takeover: all buckets of a core that died have new owners, which are other cores or the same core after
-/// its restart.
+/// A completed takeover: all buckets of a dead core are owned by other cores, or by the same one after its restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Takeover {
     pub(super) pod: PodName,

@@ -29,7 +29,6 @@ pub(super) struct Follower {
 const MAX_DELETED_UIDS: usize = 16;
 
 base::with_names! {
-    /// Reason why a received `ShardMap` is refused.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub(super) enum MapRejection: label {
         /// It differs from the current one, but isn't newer. Or it is an earlier object, which was deleted.

@@ -1,5 +1,4 @@
-//! Opens the readiness gate `fleet` when this replica is a member of the fleet. Until then, the gate says what
-//! keeps the replica out.
+//! Opens the readiness gate `fleet` once this replica is a member of the fleet. Until then, the gate says why not.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering},
@@ -11,8 +10,7 @@ use coordination::port::Input;
 use engine::start as engine;
 use ops::ready::Gate;
 
-/// Interval at which this replica checks whether it is in the `ShardMap` yet. It is short because the first leader
-/// of a new fleet needs only some 100 ms to add the replica.
+/// Interval of the checks whether this replica is in the `ShardMap`. A new fleet's leader adds it in some 100 ms.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Message of the readiness gate that is shut until this replica is in the `ShardMap`.
@@ -51,7 +49,7 @@ pub(super) async fn run(fleet: edge::Handle, engine: engine::Handle, gate: Gate)
     tokio::join!(preparing, updating_gate);
 }
 
-/// Returns whether the `ShardMap` names this run of the replica.
+/// Returns whether the `ShardMap` lists this process (`pod#incarnation`). Only members in the map have a `state`.
 fn is_member(fleet: &edge::Handle) -> bool {
     let snapshot = fleet.snapshot();
     let me = snapshot.holder.as_deref();

@@ -49,8 +49,7 @@ const REPLACEMENTS: [(&str, &str); 21] = [
 const ONE_TTL: &str = "ttlSecondsAfterCreation is the same for all Observations of an Ingestor";
 const EXACT_DEDUP: &str = "events are equal, or they aren't: see spec.dedup";
 
-/// The spec of a Zen Watcher object, with paths such as `informer.gvr.group` or `sources.0.name`. What the conversion
-/// doesn't take out of it is reported as having no counterpart.
+/// The spec of a Zen Watcher object, read by paths such as `sources.0.name`. Fields that nothing takes are reported.
 #[derive(Clone, Debug)]
 pub(super) struct Fields {
     pub(super) spec: Value,

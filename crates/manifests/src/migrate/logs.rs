@@ -15,6 +15,7 @@ struct Pattern {
     severity: &'static str,
 }
 
+/// Builds an Ingestor's `spec.source` from the `logs.*` fields of a legacy object, and removes them from `old`.
 pub(super) fn convert_source(old: &mut Fields) -> Value {
     let mut new = Map::new();
     for field in ["podSelector", "container"] {
@@ -72,8 +73,8 @@ fn take_patterns(old: &mut Fields) -> Vec<Pattern> {
     patterns
 }
 
-/// Returns a field of `normalize` that gives `value_of` the first pattern that a log line matches, or else `otherwise`.
-/// The field is a chain of CEL conditionals: `condition ? value : … : otherwise`.
+/// Generates a field of `normalize` as a chain of CEL conditionals: `condition ? value : … : fallback`. It evaluates to
+/// `value_of(p)` for the first pattern `p` that matches a log line.
 fn first_match(
     patterns: &[Pattern],
     value_of: impl Fn(&Pattern) -> String,

@@ -1,5 +1,4 @@
-//! Converts the rules by which an `Ingester` of Zen Watcher makes Observations of events: normalization, filters,
-//! dedup and output.
+//! Converts the normalization, filters, dedup and output of a Zen Watcher `Ingester`.
 
 use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
 
@@ -52,6 +51,7 @@ pub(super) fn severity_by_priority(priority: f64) -> &'static str {
     highest_reached.map_or("info", |(name, _)| name)
 }
 
+/// Converts a severity name of a legacy object to lower case. Observations have no `unknown`, so that becomes `info`.
 pub(super) fn severity_by_name(name: &str) -> String {
     match &*name.to_lowercase() {
         "unknown" => "info".to_owned(),
@@ -59,6 +59,7 @@ pub(super) fn severity_by_name(name: &str) -> String {
     }
 }
 
+/// Converts a legacy object's field `domain` to a category. There is no category `custom`, so `operations` replaces it.
 pub(super) fn category_by_domain(domain: String) -> String {
     match &*domain {
         "custom" => "operations".to_owned(),
@@ -335,8 +336,8 @@ fn convert_dedup(
     Some(json!({ "strategy": "fingerprint", "fields": fields, "window": window }))
 }
 
-/// Returns the fields to compare where Zen Watcher compared whole events: the `body`, or for changes of Kubernetes
-/// objects the fields in which their Observations differ.
+/// Returns the `dedup.fields` for a legacy object that found duplicates by comparing whole events. That is the `body`,
+/// or for an informer (a watch of Kubernetes objects) the fields that tell its Observations apart.
 fn whole_event_fields(details: &BTreeMap<String, String>, is_informer: bool) -> Vec<String> {
     if !is_informer {
         return vec!["body".to_owned()];

@@ -1,5 +1,4 @@
-//! Finds faults that an API server can't see: expressions that don't compile or decide nothing, and conflicts
-//! between the documents.
+//! Finds faults that an API server can't see: invalid or constant expressions, and conflicts between documents.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -66,7 +65,6 @@ pub(super) fn lint<'a>(
     complaints
 }
 
-/// Returns the faults in one Ingestor by itself.
 fn lint_ingestor(ingestor: &Ingestor) -> Vec<Complaint> {
     if let Err(faults) = Compiled::new(DecisionSpec::of(ingestor, "")) {
         let faults = faults.into_iter();
@@ -115,7 +113,7 @@ fn invalid_source(ingestor: &Ingestor) -> Option<Complaint> {
     Some(error(format!("spec.source.{field}"), message))
 }
 
-/// Returns the faults in an Ingestor for which a gateway would refuse to serve its endpoint.
+/// Returns errors for webhook settings that a gateway would refuse, and errors or warnings from the mapping's lints.
 fn invalid_endpoint(ingestor: &Ingestor) -> Vec<Complaint> {
     let (refusals, lints) = match Endpoint::of(ingestor) {
         Ok(endpoint) => (
@@ -326,8 +324,8 @@ fn secret_faults(ingestor: &Ingestor, secrets: &SecretValues) -> Vec<Complaint> 
     entries.enumerate().filter_map(fault).collect()
 }
 
-/// Checks the Secret that an entry of `auth` references. It must not be empty, and must have the keys that `reference`
-/// names. If `reference` names none, values that may be public, such as ids, are left out, which is reported.
+/// Checks that the Secret of an `auth` entry isn't empty, and has the keys that `reference` names. If it names none, a
+/// gateway guesses which values are secrets, and skips those that may be public, such as ids. A skip is reported.
 fn secret_fault(
     auth: &Auth,
     field: &str,

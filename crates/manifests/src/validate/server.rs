@@ -1,5 +1,4 @@
-//! Finds out whether an API server would accept an object: asks the store of the embedded API to create the object,
-//! and to keep nothing.
+//! Finds out whether an API server would accept an object, by a dry-run create in the store of the embedded API.
 
 use std::collections::BTreeSet;
 

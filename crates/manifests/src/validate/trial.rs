@@ -1,5 +1,4 @@
-//! Shows what Ingestors, Destinations and remediation rules would do with a captured request or with objects. It does
-//! no I/O.
+//! Dry-runs Ingestors, Destinations and remediation rules on a captured request or on objects. Does no I/O.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -25,7 +24,6 @@ use endpoint::routes::Endpoint;
 use judge::Headers;
 use remedy::rules::Rule;
 
-/// Captured request or objects on which documents are tried.
 enum Sample {
     Request(CapturedRequest),
     Objects {
@@ -215,7 +213,7 @@ fn trial_event(headers: Headers, body: Vec<u8>) -> Event {
 
 // === Destinations and rules ===
 
-/// Lists the Observations that a Destination would send, each with a note on any error.
+/// Lists the Observations that a Destination would send, each with any error. `None`: its expressions don't compile.
 fn try_destination(
     document: &Document,
     destination: &Destination,
@@ -224,6 +222,7 @@ fn try_destination(
     let rules = Rules::new(&destination.spec).ok()?;
     let namespace = destination.metadata.namespace.as_ref();
     let namespace = namespace.filter(|_| !destination.spec.all_namespaces);
+    // An Observation that would be sent without an error is listed with an empty note.
     let choose = |item: &Item| match rules.choose(item) {
         (Choice::Skip, _) => None,
         (Choice::Send, error) => Some(error.map_or_else(String::new, |why| format!("# {why}"))),
@@ -238,7 +237,7 @@ fn try_destination(
     ))
 }
 
-/// Lists the Observations that a remediation rule would act on, each with its target.
+/// Lists the Observations that a remediation rule would act on, each with its target. `None`: the rule doesn't compile.
 fn try_rule(document: &Document, rule: &RemediationRule, observations: &[Item]) -> Option<String> {
     let compiled = Rule::new(&rule.spec).ok()?;
     let ingestor = Identity {
@@ -247,8 +246,9 @@ fn try_rule(document: &Document, rule: &RemediationRule, observations: &[Item]) 
         namespace_uid: String::new(),
         name: rule.spec.matches.ingestor.clone(),
     };
-    // An Ingestor in a file has no UID, so its Observations are recognised by the prefix of their names.
-    let sample_name = names::event(&ingestor, "", 0);
+    let (event_id, item_index) = ("", 0);
+    // An Ingestor in a file has no UID, so its Observations are recognised by their names' prefix, before the hash.
+    let sample_name = names::event(&ingestor, event_id, item_index);
     let namespace = rule.metadata.namespace.as_ref();
     let kind = &*rule.spec.target.kind;
     // Without API discovery, cluster-scoped kinds have to be guessed.

@@ -1,7 +1,6 @@
 //! Finds out how a request's body was changed on its way from the sender. Does no I/O.
 //!
-//! Of a signature that doesn't fit, nobody can say what was signed. But a few changes happen all the time,
-//! and with the key one can try whether one of them explains it.
+//! A failed signature doesn't show what was signed. But a few changes are common, and the key lets us try each.
 
 use std::fmt::Write as _;
 

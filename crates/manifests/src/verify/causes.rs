@@ -1,5 +1,4 @@
-//! Finds out why the signature of a request doesn't fit, by trying the usual reasons with the key at hand. Does no
-//! I/O.
+//! Finds out why a request's signature doesn't match, by trying the usual mistakes with the known key. Does no I/O.
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use secrecy::ExposeSecret as _;
@@ -80,7 +79,8 @@ impl Diagnosis<'_> {
         }
     }
 
-    /// Returns the first usual mistake whose correction makes the signature fit.
+    /// Diagnoses a failed signature check. Tries the usual causes in turn, and returns the first that explains it: the
+    /// signature's age, a changed body, a mistyped secret, another URL.
     pub(super) fn find_cause(&self, request: &Request<'_>) -> Option<Cause> {
         let at_signing = self.at_signing_time(request);
         let Err(refused) = verify_any_body(self.verifiers, &at_signing, &[]) else {
@@ -96,7 +96,7 @@ impl Diagnosis<'_> {
 
     /// Returns how the body was changed in transit, if undoing a common change makes the signature valid.
     fn changed_body(&self, request: &Request<'_>) -> Option<Cause> {
-        // `blind` lists the bad requests that a scheme can't detect.
+        // `blind` lists the attacks that a scheme can't detect. A scheme that misses tampering doesn't sign the body.
         let signs_body = |verifier: &Verifier| !verifier.about().blind.contains(&Bad::Tampered);
         if !self.verifiers.iter().any(signs_body) {
             return None;
@@ -146,6 +146,7 @@ impl Diagnosis<'_> {
     }
 }
 
+/// Returns whether one entry of an Ingestor's `auth` would accept the request's signature with these keys.
 fn entry_accepts(
     info: EndpointInfo<'_>,
     auth: &Auth,

@@ -1,5 +1,4 @@
-//! Finds the Ingestor to which a captured request was sent, and the keys with which its `auth` verifies the
-//! request: in a file, or in a cluster.
+//! Finds the Ingestor of a captured request, and the keys of its `auth`, in a file or in a cluster.
 
 use std::{collections::BTreeMap, fs, path::Path, sync::Arc, time::Duration};
 
@@ -39,7 +38,6 @@ pub(super) enum AuthKeys {
     Missing(String),
 }
 
-/// Reason why the captured request can't be judged.
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error("{0:?} is no NAMESPACE/NAME of an Ingestor")]
@@ -181,7 +179,8 @@ async fn fetch_keys(url: &str) -> Result<Vec<u8>, Failure> {
     Ok(answer.map_err(fetch_failed)?.to_vec())
 }
 
-/// Gives the verifiers the public keys that they lack for this request: the `given` ones, or else downloaded ones.
+/// Adds to each verifier the public key that it needs for this request and doesn't have yet. The keys come from the
+/// user, or else are downloaded from the URL that the verifier names.
 pub(super) async fn load_missing_keys(
     verifiers: &[Verifier],
     request: &Request<'_>,

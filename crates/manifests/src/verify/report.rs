@@ -10,7 +10,6 @@ use command::output::printable;
 use endpoint::problem::Kind;
 use judge::Step;
 
-/// Result of verifying a captured request.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Report {
     /// True if a gateway would accept the request.
@@ -34,14 +33,14 @@ pub(super) struct Check {
     /// Status code with which a gateway would refuse the request because of this check.
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<u16>,
-    /// Description of what the check found right or wrong.
     text: String,
-    /// Advice on how to fix what the check found wrong.
     #[serde(skip_serializing_if = "Option::is_none")]
     advice: Option<String>,
 }
 
 impl Report {
+    /// Creates the result of the check named `check`, with general advice if it has failed. `verdict` is `Ok(message)`,
+    /// or `Err((problem kind, reason label, message))`.
     pub(super) fn new(ingestor: &str, unix_seconds: i64) -> Self {
         let at = Timestamp::from_second(unix_seconds)
             .map_or_else(|_| unix_seconds.to_string(), |at| at.to_string());
@@ -81,6 +80,7 @@ impl Check {
         }
     }
 
+    /// Converts one step of a gateway's request verification, such as the signature check, to a line of the report.
     pub(super) fn for_step(step: Step) -> Self {
         let verdict = step.verdict.map_err(|problem| {
             let (reason, detail) = problem.explained();

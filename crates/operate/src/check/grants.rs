@@ -22,8 +22,8 @@ pub(super) async fn cross_namespace_notes(fleet: &FleetClient) -> Vec<String> {
     notes
 }
 
-/// Returns a note for each subject of an RBAC binding that is one of [`ACCOUNTS`] and gets rights outside its
-/// namespace.
+/// Returns a security warning for each subject of an RBAC binding that is a tenant's service account ([`ACCOUNTS`]) and
+/// gets rights outside its namespace. The warning names the account that should get them instead.
 fn binding_notes(binding: &Value, fleet_namespace: &str) -> Vec<String> {
     let binding_namespace = text_at(binding, "/metadata/namespace");
     let subjects = binding.pointer("/subjects").and_then(Value::as_array);

@@ -1,5 +1,4 @@
-//! Checks whether events can come in: a Service must lead senders to a gateway, and the webhook endpoints must
-//! accept events.
+//! Checks whether events can come in: a Service must lead to a gateway, and the endpoints must accept events.
 
 use kube::Client;
 use serde_json::Value;

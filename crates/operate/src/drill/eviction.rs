@@ -82,7 +82,8 @@ fn describe(target: &Target) -> String {
 }
 
 impl Eviction<'_> {
-    /// Creates the drill's Ingestor and measures the eviction. A heartbeat on the Ingestor keeps other drills out.
+    /// Creates a test Ingestor whose events the chosen Pod handles, evicts that Pod, and measures the effect. Meanwhile
+    /// a heartbeat on the Ingestor tells other drills that this one is running.
     async fn run(&self, streams: &mut Streams<'_>) -> Result<Report, Failure> {
         self.create_ingestor_on_target(streams).await?;
         tokio::select! {

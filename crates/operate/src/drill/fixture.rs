@@ -1,9 +1,7 @@
-//! Creates the Ingestor and the Secret that a drill needs in the cluster, and removes them and the Observations of
-//! the drill's events.
+//! Creates a drill's Ingestor and Secret in the cluster, and removes them and the drill's Observations.
 //!
-//! The Ingestor is also the lock: its name is always the same, so a second drill can't begin. While a
-//! drill lives it changes an annotation of the Ingestor; what stands still was left by one that was
-//! killed, and the next drill removes it.
+//! The Ingestor is also the lock: its name is fixed, so a second drill can't begin. A running drill keeps changing an
+//! annotation on it. If that stands still, its drill was killed, and the next one removes the Ingestor.
 
 use std::time::Duration;
 

@@ -33,7 +33,6 @@ impl Timeline {
 /// Limits for what senders may notice in a drill; `None`: no limit.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Limits {
-    /// Maximum number of requests that aren't accepted.
     pub(super) max_refused: Option<u64>,
     /// Longest time between two answers that accept an event.
     pub(super) max_gap: Option<Duration>,
@@ -192,6 +191,7 @@ fn check_longest_gap(verdict: &Verdict, limit: Option<Duration>) -> Finding {
     check_limit(subject, longest.reduce(f64::max), limit)
 }
 
+/// Checks the highest latency from a request to its Observation, over all phases of the drill, against `limit`.
 fn check_longest_wait(verdict: &Verdict, limit: Option<Duration>) -> Finding {
     let waits = verdict.phases().filter_map(|phase| phase.to_observation);
     let longest = waits.map(|summary| summary.max).reduce(f64::max);

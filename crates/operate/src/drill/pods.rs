@@ -37,7 +37,6 @@ pub(super) enum Kind {
     Gateway,
 }
 
-/// The Pod that a drill evicts.
 #[derive(Clone, Debug)]
 pub(super) struct Target {
     pub(super) kind: Kind,
@@ -74,7 +73,6 @@ pub(super) enum Error {
     Fleet(#[from] crate::fleet::Error),
 }
 
-/// The Pods of a fleet, one of which a drill evicts.
 pub(super) struct Pods<'a> {
     pub(super) fleet: &'a FleetClient,
 }
@@ -90,7 +88,6 @@ impl Pods<'_> {
         Ok(failed.map(|finding| finding.text).collect())
     }
 
-    /// Chooses the Pod that the drill evicts.
     pub(super) async fn choose(
         &self,
         kind: Kind,
@@ -223,6 +220,7 @@ impl Pods<'_> {
     }
 }
 
+/// Converts a failed eviction request to an error. A 429 means that a `PodDisruptionBudget` has refused it.
 fn eviction_error(target: &Target, failure: Failure) -> Error {
     if failure.cause.code() == Some(429) {
         return Error::Budget(target.name.clone(), Box::new(failure));

@@ -116,7 +116,8 @@ pub(super) async fn run(
 }
 
 impl Drain<'_> {
-    /// Drains the region. Returns false if it was drained before, by somebody else.
+    /// Drains the region by creating its marker: a `ConfigMap` whose existence makes gateways forward events to other
+    /// regions. Returns false if somebody else had created it before.
     async fn begin(&self) -> Result<bool, ApiFailure> {
         // The flag is set first: after a signal or a broken connection, the marker may exist although no answer came.
         self.must_undrain.set(true);
@@ -142,7 +143,8 @@ impl Drain<'_> {
 }
 
 impl RegionDrill<'_> {
-    /// Creates the drill's Ingestor in both regions and measures the drain. Heartbeats on both keep other drills out.
+    /// Creates a test Ingestor in both regions, drains the home region, and measures the failover. Meanwhile a
+    /// heartbeat on each Ingestor tells other drills that this one is running.
     async fn run(&self, streams: &mut Streams<'_>) -> Result<Report, Failure> {
         let [home, other] = &self.fixtures;
         home.create_ingestor(streams).await?;

@@ -31,7 +31,6 @@ pub(super) struct Report {
     pub(super) verdict: Verdict,
 }
 
-/// Current version of the report's format.
 pub(super) const VERSION: u32 = 1;
 
 /// Formats the report as Markdown.
@@ -93,6 +92,7 @@ fn millis_or_dash(millis: Option<f64>) -> String {
     millis.map_or_else(|| "–".to_owned(), format_millis)
 }
 
+/// Formats a cell of the Markdown table: the number of refused requests for each reason.
 fn refusals_cell(phase: &Figures) -> String {
     if phase.refused.is_empty() {
         return "0".to_owned();

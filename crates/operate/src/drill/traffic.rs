@@ -136,7 +136,7 @@ impl Shared {
         }
     }
 
-    /// Records in which cluster an event has become an Observation: a drill of a region watches two.
+    /// Raises a cluster's high-water mark: the highest number of an event that has become an Observation there.
     fn record_arrival(&self, cluster: usize, event_id: &str) {
         if let Some(number) = self.event_number(event_id) {
             let mut newest = self.newest_observed.lock();
@@ -238,6 +238,7 @@ impl Traffic {
                 Ok((status, text)) => {
                     format!("{} {}", deliver::status_text(status), printable(&text))
                 }
+                // An error without a source is a timeout.
                 Err(None) => format!("no answer within {ANSWER_TIMEOUT:?}"),
                 Err(Some(source)) => return Err(Error::Unreachable(self.url(), source.into())),
             };
@@ -248,8 +249,8 @@ impl Traffic {
         }
     }
 
-    /// Starts to send events, and to watch the clusters of `fixtures` for their Observations. Returns when the fleet
-    /// accepts every event, and Observations appear.
+    /// Starts to send events and to watch for their Observations. Each fixture is the drill's test Ingestor in one
+    /// cluster. Returns once Observations appear and no event has been refused for [`QUIET_PERIOD`].
     pub(super) async fn warm_up(&self, fixtures: &[Fixture], per_second: u32) -> Result<(), Error> {
         for (cluster, fixture) in fixtures.iter().enumerate() {
             let (shared, stop) = (Arc::clone(&self.shared), self.tasks.token());

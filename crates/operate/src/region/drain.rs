@@ -1,5 +1,4 @@
-//! `zen-fabric region drain`: lets other regions take the events of this one, and waits until the events that are
-//! already here are processed.
+//! `zen-fabric region drain`: sends new events to other regions, and waits until those already here are processed.
 //!
 //! People remove a region when this command calls it empty. So it does that only if the statuses show no events, cores
 //! are running to write these statuses, and no gateway contradicts them.
@@ -25,9 +24,8 @@ use ops::kube::failure::Failure as ApiFailure;
 /// Interval at which the command checks which events are left in the drained region.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Time without new or waiting events after which a drained region counts as empty. Its own gateways learn of the
-/// drain within 2 s, and those of other regions half a second later. Ingestors' statuses show events some seconds
-/// after they came.
+/// Time without new or waiting events after which a drained region counts as empty. Its gateways learn of the drain
+/// within 2 s, those of other regions 0.5 s later, and statuses show events some seconds after they came.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
 /// Shortest time in which a region can be found empty: [`QUIET_PERIOD`], and 5 s to see that a core leads the fleet.
@@ -184,7 +182,7 @@ impl Region {
         let fleet = match fleet_client.read(streams).await {
             // Without a fleet, no gateway would notice the drain.
             Err(error @ FleetError::NoMap(..)) => return Err(error.into()),
-            // The marker can't be created if the API server doesn't answer.
+            // The API server doesn't answer, so the `ConfigMap` that starts the drain couldn't be created either.
             Err(FleetError::Call(failure)) if failure.cause.code().is_none() => {
                 return Err((*failure).into());
             }
@@ -211,6 +209,7 @@ impl Region {
         let name = name.or_else(|| leases.into_iter().next().map(|lease| lease.region));
         Ok(Self {
             name,
+            // If no gateway could be asked, it is assumed that there are enough other regions.
             region_count: count.unwrap_or(usize::MAX),
             is_alone: regions.is_some_and(|regions| !gateways::other_region_accepts(&regions)),
             can_check_cores,
@@ -218,8 +217,9 @@ impl Region {
         })
     }
 
-    /// Checks once whether events are left in the region. If the Ingestors' statuses show none, it also looks for
-    /// reasons to distrust them: cores that don't run, or gateways that contradict them.
+    /// Checks once whether events are left in the drained region. `accepted_history` shows across calls whether new
+    /// ones still arrive. If the Ingestors' statuses show none, it also looks for reasons to distrust them: cores that
+    /// don't run, or gateways that contradict them.
     async fn check_progress(
         &self,
         counts: &mut AcceptedCounts,
@@ -336,8 +336,8 @@ impl AcceptedCounts {
         undrained.map(|events| events.name.clone()).collect()
     }
 
-    /// Returns how many events wait in this region because no other region takes them. `None`: some have come
-    /// within the last 10 s, so the Ingestors' statuses may not have the exact number yet.
+    /// Returns the total backlog of the Ingestors that can't fail over to another region. Returns `None` if one of them
+    /// has accepted an event within [`QUIET_PERIOD`], because its status may then lag.
     fn pinned_backlog(&self, now: Instant, ingestors: &[IngestorEvents]) -> Option<u64> {
         let pinned = ingestors.iter().filter(|ingestor| !ingestor.can_move);
         let backlogs = pinned.map(|ingestor| {

@@ -115,8 +115,8 @@ pub(super) fn region_count(known: &KnownRegions) -> usize {
     known.values().map(Vec::len).max().unwrap_or(0)
 }
 
-/// Asks the gateways for signs that the drained region isn't empty: one still accepts events, or their backlog exceeds
-/// `pinned_backlog`, the events that can't go to another region (`None`: unknown). Unreachable gateways are skipped.
+/// Returns signs that the drained region isn't empty: a gateway still accepts events, or the gateways' backlogs exceed
+/// `expected_backlog`, that of Ingestors that can't fail over (`None`: unknown). Unreachable gateways are skipped.
 pub(super) async fn reasons_to_doubt(
     fleet: &FleetClient,
     pinned_backlog: Option<u64>,
@@ -130,7 +130,8 @@ pub(super) async fn reasons_to_doubt(
     });
     let (mut doubts, mut backlog) = (Vec::new(), 0);
     for (gateway, regions, status) in join_all(requests).await {
-        if regions.iter().any(|region| region.own && region.takes) {
+        let own_region_accepts = regions.iter().any(|region| region.own && region.takes);
+        if own_region_accepts {
             doubts.push(format!(
                 "the gateway {} still accepts events, because it doesn't see the {}. Check its right to read that (deploy/rbac/gateway.yaml)",
                 gateway.name,
@@ -223,6 +224,7 @@ fn is_without_regions(failure: &ApiFailure) -> bool {
     matches!(&failure.cause, Cause::Refused { code: 404, reason, .. } if reason.is_empty())
 }
 
+/// Formats a row for each gateway and region: whether that region accepts ("takes") events, or why not.
 fn table(known: &KnownRegions) -> String {
     if known.values().all(Vec::is_empty) {
         return "there is only this region: its gateways run without --regions\n".to_owned();

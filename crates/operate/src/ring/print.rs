@@ -33,6 +33,7 @@ struct Row<'a> {
     state: Option<String>,
 }
 
+/// Prints the result of `ring show`: the buckets that each core owns, also for cores that have only just started.
 pub(super) fn show(
     fleet: &Fleet,
     output: Format,
@@ -46,8 +47,8 @@ pub(super) fn show(
     }
 }
 
-/// Returns a row of `ring show` for each core that owns buckets or is in `projected`, the `ShardMap` as the leader will
-/// soon write it. `assigned` has a core's buckets, their load, and the most load that it may get.
+/// Returns a row of `ring show` for each core that owns buckets or is in `next_map`, the `ShardMap` as the leader will
+/// soon write it. A row has the core's current buckets and load, and for how many buckets it would be the standby.
 fn rows<'a>(fleet: &'a Fleet, projected: &'a ShardMapSpec) -> Vec<Row<'a>> {
     let mut input = fleet.assignment_input();
     let layout = assign(&input);
@@ -81,6 +82,8 @@ fn rows<'a>(fleet: &'a Fleet, projected: &'a ShardMapSpec) -> Vec<Row<'a>> {
     members.into_iter().map(row).collect()
 }
 
+/// Prints the `ShardMap` as a table of cores, and then the buckets that are moving. A core's load is its number of
+/// Ingestors, and AT MOST the limit (`bound`) of that. STANDBY FOR counts the buckets that it would take over.
 fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Result<(), Failure> {
     let map = &fleet.map;
     writeln!(
@@ -135,6 +138,8 @@ fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Resu
     Ok(())
 }
 
+/// Returns the `ShardMap` and its cores as JSON. `holder` is a core's `pod#incarnation`. Its load is its number of
+/// Ingestors, and `bound` the limit of that. Both are null if the Ingestors couldn't be listed.
 fn show_json(fleet: &Fleet, rows: &[Row<'_>]) -> Value {
     let map = &fleet.map;
     let replica = |row: &Row<'_>| {
@@ -259,6 +264,8 @@ pub(super) fn diff(
     Ok(write!(streams.out, "{}", table(head, rows))?)
 }
 
+/// Returns the difference between two assignments of buckets as JSON: the moves between cores (`shifts`), and each
+/// core's buckets and load before and after (`shares`). A load is a number of Ingestors, or null if that is unknown.
 fn diff_json(fleet: &Fleet, diff: &Diff) -> Value {
     let load = |load: u64| fleet.known_load(load);
     let share = |share: &Share| json!({ "buckets": share.buckets, "ingestors": load(share.load) });

@@ -1,7 +1,6 @@
 //! Signs a request as a provider of webhooks would, so that the receiver accepts it. Does no I/O.
 //!
-//! The flags are turned into an entry of `auth`, as an Ingestor would have it, and the scheme signs
-//! for that.
+//! The flags are turned into an entry of an Ingestor's `auth`, for which the scheme signs.
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use http::HeaderName;

@@ -1,5 +1,4 @@
-//! Limits the number of open connections to the admin port. A new one always has room, since it may be a probe:
-//! Kubernetes restarts a Pod whose probes get no answer.
+//! Limits the admin port's connections. A new one always has room: it may be a probe, whose failure restarts the Pod.
 
 use std::sync::{
     Arc, Weak,

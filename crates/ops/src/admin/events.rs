@@ -1,5 +1,4 @@
-//! Serves the admin port's routes that need a token: the numbers of events, and the dead letters to look at and to
-//! replay.
+//! Serves the admin port's routes that need a token: event counts, and reading and replaying dead letters.
 
 use std::{collections::BTreeMap, str::FromStr as _, sync::Arc};
 
@@ -126,7 +125,7 @@ impl Events {
     }
 }
 
-/// Answers `GET /tallies` with each Ingestor's event counts and the use of its quota ("share") of the journal.
+/// Answers `GET /tallies` with each Ingestor's event counters (`tally`), and the bytes used of its journal quota.
 async fn tallies(State(events): State<Events>) -> Json<wire::Tallies> {
     let tallies = events.journal.tallies();
     let total = total(tallies.iter().map(|(_, tally)| *tally));
@@ -142,8 +141,9 @@ async fn tallies(State(events): State<Events>) -> Json<wire::Tallies> {
             }
         })
         .collect();
+    let journal_id = events.journal.log();
     Json(wire::Tallies {
-        log: events.journal.log().to_string(),
+        log: journal_id.to_string(),
         items,
         total,
     })
@@ -211,7 +211,8 @@ async fn show_dead_letter(
     }))
 }
 
-/// Appends a dead letter's event to the journal again, to be processed by its Ingestor's current spec.
+/// Appends a dead letter's event to the journal again, to be processed by its Ingestor's current spec. Fails if the
+/// gateway no longer serves that Ingestor, or, without `force`, if the dead letter was replayed before.
 async fn replay(
     State(events): State<Events>,
     Path((log, position, index)): DeadLetterPath,

@@ -1,5 +1,4 @@
-//! Shows the fleet (all gateways and cores of one installation) as one replica sees it, and lets an operator drain
-//! that replica.
+//! Shows the fleet (all gateways and cores of one installation) as one replica sees it, and drains that replica.
 //!
 //! ```text
 //!  GET  /fleet          anyone who reaches the port: map, members, this one's gate and backlog;
@@ -65,16 +64,14 @@ pub struct Member {
     pub pod: String,
     /// Name of this run of the replica, as `pod#incarnation`.
     pub holder: String,
-    /// State of the replica: `Active`, `Draining`, `Unreachable` or `Down`, as in the `ShardMap`. `Joining`: it is
-    /// not in the map yet.
+    /// `Active`, `Draining`, `Unreachable` or `Down`, as in the `ShardMap`; `Joining` if it isn't in the map yet.
     pub state: String,
     pub zone: String,
     pub build: String,
     pub leads: bool,
     /// Number of buckets that the replica owns.
     pub buckets: usize,
-    /// Buckets that the replica owns, by the version of the `ShardMap` that gave them to it, such as
-    /// `{"117": "0-3,9"}`.
+    /// The replica's buckets, by the version of the `ShardMap` that assigned them, such as `{"117": "0-3,9"}`.
     pub epochs: BTreeMap<u64, String>,
     /// State of the answering replica's connection to this one: `reached`, `refused`, or `silent`.
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -99,8 +96,8 @@ pub trait Fleet: Send + Sync + fmt::Debug + 'static {
     fn undrain(&self);
 }
 
-/// Returns the route `/fleet`, which anyone may read. Only callers that send `token` get the names of Ingestors,
-/// because the list covers all tenants.
+/// Builds the router of the open (unauthenticated) route `/fleet`. Only callers that send `token` get the names of
+/// Ingestors, because the list covers all tenants.
 pub fn open(fleet: Arc<dyn Fleet>, token: Token) -> Router {
     Router::new()
         .route("/fleet", get(status))
@@ -143,9 +140,9 @@ async fn undrain(State(fleet): State<Arc<dyn Fleet>>) -> Json<Status> {
 // === merging ===
 
 impl Status {
-    /// Merges the `/fleet` answers of several cores, or returns `None` if there are none. A core's `gate` (whether it
-    /// may write) and `backlog` come from its own answer. `waits` (reasons for not being ready) come from all answers.
-    /// All else comes from the answer with the newest `ShardMap`, which assigns the work to the cores.
+    /// Merges the `/fleet` answers of several cores; `None` if there are none. The answer with the newest `ShardMap` is
+    /// the base. Only a core itself knows its backlog and whether it may write (`gate`), so these come from its own
+    /// answer. The reasons for not being ready are collected from all answers.
     #[must_use]
     pub fn merged(answers: Vec<Self>) -> Option<Self> {
         let self_reports: BTreeMap<String, Member> = answers

@@ -32,7 +32,7 @@ pub trait Gateway: Send + Sync + fmt::Debug + 'static {
     fn status(&self) -> Status;
 }
 
-/// Returns the route `/gateway`, which `zen-fabric status` reads.
+/// Builds the router of the open (unauthenticated) route `/gateway`, which `zen-fabric status` reads.
 pub fn open(gateway: Arc<dyn Gateway>) -> Router {
     Router::new()
         .route("/gateway", get(status))

@@ -1,5 +1,4 @@
-//! Serves the state of all regions, as this gateway knows it, at `GET /regions`, for anyone who reaches the admin
-//! port.
+//! Serves `GET /regions` to anyone who reaches the admin port: the state of all regions, as this gateway knows it.
 
 use std::{fmt, sync::Arc};
 
@@ -24,7 +23,7 @@ pub trait Regions: Send + Sync + fmt::Debug + 'static {
     fn all(&self) -> Vec<Region>;
 }
 
-/// Returns the route `/regions`.
+/// Builds the router of the open (unauthenticated) route `/regions`, which lists the state of all regions.
 pub fn open(regions: Arc<dyn Regions>) -> Router {
     Router::new()
         .route("/regions", get(all))

@@ -75,20 +75,21 @@ async fn get_retirement(State(gateway): State<Arc<dyn Retiring>>) -> Json<Retire
     Json(gateway.standing())
 }
 
-/// Answers `POST /retire`: retires the gateway, so that it accepts no more events, unless `undo` takes that back.
-/// With `end`, the process also exits once its journal has no unprocessed events.
+/// Answers `POST /retire`: retires the gateway, so that it accepts no more events, unless `undo` takes that back. Fails
+/// with 500 if the marker file in the journal's folder can't be written or removed.
 async fn retire(
     State(gateway): State<Arc<dyn Retiring>>,
     Query(query): Query<RetireQuery>,
 ) -> Response {
+    let exit_when_empty = query.end;
+    let progress = || gateway.standing();
     let result = if query.undo {
-        // In the answer to an undo, `retired` says whether the gateway was retired before.
-        gateway.undo().map(|retired| Retirement {
-            retired,
-            ..gateway.standing()
+        gateway.undo().map(|was_retired| Retirement {
+            retired: was_retired,
+            ..progress()
         })
     } else {
-        gateway.retire(query.end).map(|()| gateway.standing())
+        gateway.retire(exit_when_empty).map(|()| progress())
     };
     match result {
         Ok(retirement) => Json(retirement).into_response(),

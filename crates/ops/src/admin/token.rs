@@ -1,5 +1,4 @@
-//! The token that guards the dead letters: random, made anew at every start, in a file that only
-//! the process's own user can read.
+//! The token that guards the dead letters: random, new at every start, in a file that only the process's user can read.
 
 use std::{
     fs::{self, OpenOptions},
@@ -26,8 +25,7 @@ pub const TOKEN_FILE: &str = "admin-token";
 /// Name of the file in the data directory that holds the admin server's URL.
 pub const URL_FILE: &str = "admin-url";
 
-/// Name of the file in the data directory that has the web page's token. This token opens the page with the events
-/// and the dead letters, and no other route of the admin port.
+/// File in the data directory with the web page's token, which opens only the page and the dead letters.
 pub const PAGE_FILE: &str = "page-token";
 
 /// Token that callers must send to the guarded routes of the admin port (`Authorization: Bearer`).
@@ -84,6 +82,7 @@ impl Token {
         Ok(Self::from_text(text))
     }
 
+    /// Creates a token that accepts only `text`. [`Self::or`] can add a second accepted secret.
     fn from_text(text: String) -> Self {
         Self {
             secret: SecretString::from(text),
@@ -191,7 +190,7 @@ fn refuse_unless_loopback(request: &Request) -> Option<Response> {
     (!is_loopback).then(|| (StatusCode::FORBIDDEN, message).into_response())
 }
 
-/// Refuses a request unless it comes from a loopback address.
+/// Refuses a request with 403 unless it comes from a loopback address. This is an axum middleware.
 pub async fn from_here(request: Request, next: Next) -> Response {
     match refuse_unless_loopback(&request) {
         Some(refusal) => refusal,

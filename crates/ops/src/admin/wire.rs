@@ -152,7 +152,8 @@ pub struct Problem {
 }
 
 impl Summary {
-    /// Converts the journal's summary of a dead letter into the admin port's JSON form.
+    /// Converts the journal's summary of a dead letter to the admin port's JSON form. `ingestor` has the UID and name
+    /// of its Ingestor, and `at` is the time of the failure.
     pub(super) fn new(dead_letter: LetterSummary, ingestor: Whose) -> Self {
         let failure = dead_letter.letter;
         Self {

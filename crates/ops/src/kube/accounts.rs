@@ -49,9 +49,10 @@ impl CoreAccount {
     }
 }
 
-/// Returns the service accounts that a core impersonates when it acts for `namespace` on objects outside of it, in
-/// the order in which they are tried. The first is `ACCOUNT.NAMESPACE` in the core's own namespace. The fallback is
-/// `account` in `namespace` itself, to which earlier releases granted such rights.
+/// Returns the user names to impersonate, in the order in which they are tried, when a core acts for `namespace` on
+/// objects outside of it. The first is an account in the core's own namespace, such as `zen-source.team-a`. It is left
+/// out if the core runs as no service account (`core` is `None`). The fallback is `account` in `namespace` itself, to
+/// which earlier releases granted such rights.
 #[must_use]
 pub fn users(core: Option<&CoreAccount>, account: &str, namespace: &str) -> Vec<String> {
     let user_name =

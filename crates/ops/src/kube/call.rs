@@ -23,7 +23,6 @@ use base::Millis;
 /// 5 s, a webhook's default 10 s), and shorter than the server's own limit of 60 s.
 pub const TIME_LIMIT: Duration = Duration::from_secs(15);
 
-/// A request to the API server.
 #[derive(Clone, Debug)]
 pub struct Call {
     pub verb: Verb,
@@ -158,12 +157,13 @@ where
         .collect())
 }
 
-/// Sends a request, and returns the object in a 2xx answer with the server's time from the `Date` header.
+/// Sends a request. Returns the object in a 2xx answer, and the server's time from its `Date` header.
 pub async fn send_for_dated<T: DeserializeOwned>(
     client: &Client,
     call: Call,
 ) -> Result<(T, Option<Millis>), Failure> {
-    let response = send_with_timeout(client, &call, &[]).await?;
+    let no_impersonation: &[String] = &[];
+    let response = send_with_timeout(client, &call, no_impersonation).await?;
     let object = serde_json::from_slice(response.body())
         .map_err(|error| call.failure(Cause::Garbled(error.to_string())))?;
     Ok((object, date::of(response.headers())))

@@ -21,9 +21,9 @@ pub fn parse(text: &[u8]) -> Option<Millis> {
     Some(Millis(date.as_millisecond()))
 }
 
-/// Asks the API server for its time. Each call opens a new connection, and so may reach another of several API
-/// servers. Returns `None` if no answer comes, or one without a date; an answer with an error status is as good as
-/// any other.
+/// Samples the API server's clock: returns its `Date` header with this machine's uncorrected time before and after the
+/// request. Each call opens a new connection, and so may reach another of several API servers. Returns `None` without
+/// an answer or a date. An answer with an error status counts too.
 pub async fn ask(client: &Client, clock: &dyn Clock) -> Option<Reading> {
     let request = Request::get("/version")
         .header(header::CONNECTION, "close")

@@ -1,5 +1,4 @@
-//! Describes failed requests to the API server as data. This code does no I/O, so that a table can say what each
-//! failure means.
+//! Describes failed requests to the API server as data, so that a table can say what each means. Does no I/O.
 
 use std::{fmt, time::Duration};
 
@@ -30,8 +29,7 @@ impl fmt::Display for Verb {
     }
 }
 
-/// A request to the API server that failed. Only after [`Cause::Refused`] with a status below 500 is it certain
-/// that the server changed nothing.
+/// A failed request to the API server. Only [`Cause::Refused`] with a status below 500 proves that nothing changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{verb} {object}: {cause}")]
 pub struct Failure {
@@ -67,8 +65,7 @@ pub enum Cause {
     Garbled(String),
 }
 
-/// Maximum length of an API server's error message in bytes; longer ones are cut. It goes into conditions (at most
-/// 32 KiB) and dead letters.
+/// Length in bytes at which an API server's error message is cut. It goes into conditions (32 KiB) and dead letters.
 pub const LONGEST_MESSAGE: usize = 1_024;
 
 impl Cause {

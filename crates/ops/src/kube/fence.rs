@@ -19,8 +19,7 @@ pub const POLICY: &str = "zen-fabric-fence";
 /// Name of the `ValidatingAdmissionPolicy` that checks who approves remediations, and of its binding.
 pub const APPROVAL: &str = "zen-fabric-approval";
 
-/// Time after the creation of an admission policy from which on the API server surely applies it. One second was
-/// measured.
+/// Time after its creation from which the API server surely applies an admission policy. One second was measured.
 const ACTIVATION_DELAY: Duration = Duration::from_secs(10);
 
 /// Plural names of the two kinds that an admission policy needs: the policy itself and its binding.
@@ -56,11 +55,11 @@ pub enum Approvals {
     },
 }
 
-/// Returns whether, and since when, the admission policy [`APPROVAL`] checks who approves a remediation. The policy
-/// counts as active a short delay after both it and its binding were created.
+/// Returns whether, and since when, the admission policy named [`APPROVAL`] checks who approves a remediation. It
+/// counts as active a short delay after both the policy and its binding (the two [`KINDS`]) were created.
 ///
-/// An API server without support for admission policies counts as one that has always checked. Only `zen-fabric dev`
-/// has such a server, and its one user may approve everything.
+/// An API server without admission policies counts as having always checked (since `i64::MIN`, with an empty UID). Only
+/// `zen-fabric dev` has such a server, and its one user may approve everything.
 pub async fn approvals(client: &Client) -> Result<Approvals, Failure> {
     let mut active_since = Millis(i64::MIN);
     let mut policy_uid = String::new();
@@ -78,6 +77,7 @@ pub async fn approvals(client: &Client) -> Result<Approvals, Failure> {
             policy_uid = object.metadata.uid.unwrap_or_default();
         }
         let created_at = object.metadata.creation_timestamp;
+        // Without a creation time, the policy never counts as active.
         let created_at = created_at.map_or(i64::MAX, |at| at.0.as_millisecond());
         active_since = active_since.max(Millis(created_at).plus(ACTIVATION_DELAY));
     }

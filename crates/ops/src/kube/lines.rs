@@ -4,9 +4,8 @@ use bytes::{Bytes, BytesMut};
 use http_body::Body;
 use http_body_util::BodyExt as _;
 
-/// Maximum length of a line in an API server's answer, in bytes, unless [`Lines::cut_at`] sets another. The largest
-/// object in etcd has 1.5 MiB. As JSON it may be six times as long, because a control character takes six bytes
-/// there.
+/// Maximum length of a line in an API server's answer, unless [`Lines::cut_at`] sets another. The largest object in
+/// etcd has 1.5 MiB, and may be six times as long as JSON, where a control character takes six bytes.
 const DEFAULT_MAX_BYTES: usize = 10 * 1024 * 1024;
 
 /// Error that interrupts reading the body of an answer.

@@ -17,15 +17,13 @@ pub const INSTALL: &str = "zen-fabric crd | kubectl apply --server-side -f -";
 /// Time after which the same failure is logged again. It doubles each time.
 const LOG_AGAIN_AFTER: Duration = Duration::from_mins(1);
 
-/// The longest time after which the same failure is logged again.
 const MAX_LOG_INTERVAL: Duration = Duration::from_mins(15);
 
 /// Time without a failure after which a watch counts as recovered. The pauses between two attempts are shorter, so
 /// that a watch doesn't count as recovered only because it waits for its next attempt.
 const RECOVERED_AFTER: Duration = Duration::from_secs(30);
 
-/// How long a watch waits before it asks again for a kind whose CRD is missing. Somebody has to install the CRD
-/// first, and can wait a moment until that is noticed.
+/// Pause before a watch asks again for a kind whose CRD is missing. Whoever installs the CRD can wait that long.
 pub const MISSING_WAIT: Duration = Duration::from_secs(4);
 
 /// The last logged failure of something that is tried again and again, such as a watch.
@@ -37,9 +35,8 @@ struct LoggedFailure<K> {
     log_interval: Duration,
 }
 
-/// Decides whether to log a failure of something that is tried again and again, so that the same failure isn't
-/// logged each time. `K` is what distinguishes failures. For a watch, it is the HTTP status of the API server's
-/// answer, or `None` if there was no answer.
+/// Throttles the logging of a repeated failure. `K` distinguishes failures. For a watch, it is the HTTP status of the
+/// API server's answer, or `None` if there was no answer.
 #[derive(Clone, Debug)]
 pub struct LogThrottle<K = Option<u16>>(Option<LoggedFailure<K>>);
 
@@ -128,7 +125,7 @@ pub fn code(error: &watcher::Error) -> Option<u16> {
     }
 }
 
-/// Returns advice for a watch that failed with the HTTP status `code`, if an operator must fix the cause.
+/// Returns advice for the operator on a watch that failed with the HTTP status `code`. `None`: there is nothing to fix.
 #[must_use]
 pub fn explained(resource: &str, code: Option<u16>) -> Option<String> {
     match code? {

@@ -10,8 +10,7 @@ use kube::runtime::utils::Backoff;
 const MIN_WAIT: Duration = Duration::from_millis(100);
 const MAX_WAIT: Duration = Duration::from_millis(750);
 
-/// Backoff of failed watches: the waits double, with jitter. The `kube` crate's own backoff goes up to a minute:
-/// for so long after an outage a replica would not know what has changed.
+/// Exponential backoff of failed watches, with jitter. That of `kube` would leave a replica stale for up to a minute.
 #[derive(Clone, Debug)]
 pub struct WatchBackoff {
     next_delay: Duration,

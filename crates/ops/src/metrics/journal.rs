@@ -1,5 +1,4 @@
-//! Shows the event counts and sizes of the journal as metrics. They are read in one snapshot when somebody asks for
-//! the metrics.
+//! Shows the journal's event counts and sizes as metrics. Each scrape reads them in one snapshot.
 
 use std::sync::Arc;
 
@@ -11,8 +10,7 @@ use prometheus::{
 
 use journal::{Journal, Tally, totals};
 
-/// Metrics of a journal, as sums over all Ingestors. The counts of a single one are in its status and in
-/// `/tallies`, so that the number of series does not grow with what users create.
+/// Metrics of a journal, summed over all Ingestors to bound the series. Statuses and `/tallies` have each one's counts.
 #[derive(Debug)]
 pub struct JournalMetrics {
     journal: Arc<dyn Journal>,
@@ -71,7 +69,8 @@ const PLAIN_GAUGES: [(&str, &str); 17] = [
 ];
 
 impl JournalMetrics {
-    /// Creates the gauges of a journal. An event's "end" is its outcome, such as observed or filtered.
+    /// Creates the gauges of a journal. The label `origin` is `request` or `replay`. The label `end` is an event's
+    /// outcome, such as `observed` or `filtered`.
     pub fn new(journal: Arc<dyn Journal>) -> prometheus::Result<Self> {
         let accepted = Opts::new("events_accepted", "Accepted events, by origin");
         let ended = Opts::new("events_ended", "Events that have an end, by end");
@@ -87,6 +86,7 @@ impl JournalMetrics {
         })
     }
 
+    /// Iterates over all of the journal's metrics.
     fn collectors(&self) -> impl Iterator<Item = &dyn Collector> {
         let others: [&dyn Collector; 3] = [&self.accepted, &self.ended, &self.available];
         others.into_iter().chain(
@@ -121,7 +121,7 @@ impl Collector for JournalMetrics {
             self.ended.with_label_values(&[outcome]).set(to_f64(count));
         }
         let stats = self.journal.stats();
-        // The order is that of the names in `PLAIN_GAUGES`.
+        // The order is that of the names in `UNLABELLED_GAUGES`.
         let values = [
             to_f64(sum.backlog),
             to_f64(sum.backlog_bytes),

@@ -1,5 +1,4 @@
-//! Creates the tracing spans of an event, from its request to its Observation. The W3C trace context is stored with
-//! the event in the journal, and connects these spans.
+//! Creates an event's spans, from request to Observation. The W3C trace context in the journal connects them.
 //!
 //! ```text
 //!  sender ──▶ request ──▶ append        the record carries the request's context on

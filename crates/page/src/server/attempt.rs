@@ -18,8 +18,7 @@ use crate::trial;
 /// Maximum number of events on which a changed mapping is tried.
 const MAX_SAMPLES: usize = 50;
 
-/// Maximum size, in bytes, of a dead letter that is read from disk to try a changed mapping on. The one that the user
-/// chose may be larger.
+/// Maximum size of a dead letter that is read from disk for a dry run. The one that the user chose may be larger.
 const MAX_LETTER_BYTES: usize = 64 * 1_024;
 
 #[derive(Deserialize)]
@@ -58,6 +57,7 @@ pub(super) async fn dry_run(
         return (StatusCode::PAYLOAD_TOO_LARGE, why).into_response();
     }
     let _guard = page.state.dry_run_lock.lock().await;
+    // The journal's event counters serve as the list of Ingestors.
     let mappings = page.journal.tallies().into_iter();
     let mut mappings = mappings.filter_map(|(uid, _)| page.current_mapping(&uid));
     let wanted = mappings.find(|mapping| *mapping.name == *request.ingestor);
@@ -81,8 +81,9 @@ pub(super) async fn dry_run(
 }
 
 impl Page {
-    /// Returns an id by which the payload of the chosen event can be loaded. That is `chosen` itself, unless the
-    /// payload was too large for memory and the event has an unreplayed dead letter: then it is that dead letter's id.
+    /// Returns an id by which the selected event's payload can be loaded. That is `selected_id` itself, unless it names
+    /// a recent event that is in memory without its payload and has an unreplayed dead letter: then it is that one's
+    /// id.
     fn id_with_payload(&self, chosen: String) -> String {
         let recent = chosen.parse().ok().and_then(|id| self.recent.get(id));
         let without_payload = recent.filter(|entry| !entry.kept.has_payload);
@@ -92,9 +93,10 @@ impl Page {
         dead_letter.map_or(chosen, |id| LetterName(id).to_string())
     }
 
-    /// Returns the ids of an Ingestor's unreplayed dead letters, and a sample of its events, each with its id, for a
-    /// dry run of a mapping. Up to half of the sample are dead letters, and the rest are recent events. `chosen` is the
-    /// id of a recent event or of a dead letter, which is preferred to all others.
+    /// Selects events of an Ingestor for a dry run of a mapping: up to half are dead letters, the rest recent events.
+    /// `selected_id` is the number of a recent event or the name of a dead letter, which is preferred to all others.
+    ///
+    /// Returns `(names of all unreplayed dead letters, sample)`. Each sampled event comes with its id on the page.
     async fn sample_events(
         &self,
         ingestor: &str,

@@ -1,5 +1,4 @@
-//! Reads a captured request from JSON. Tools agree on little, so the parts of the request are looked for by their
-//! usual names:
+//! Reads a captured request from JSON. Tools agree on little, so its parts are looked up by their usual names:
 //!
 //! | tool | headers | body |
 //! |---|---|---|

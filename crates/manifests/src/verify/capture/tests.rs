@@ -1,5 +1,4 @@
-//! Tests with captured requests as the tools write them: curl 7.88, GitHub's API and page, webhook.site, smee.io,
-//! HAR, Lambda.
+//! Tests with requests as captured by curl 7.88, GitHub's API and page, webhook.site, smee.io, HAR and Lambda.
 
 use serde_json::json;
 
