@@ -1,5 +1,4 @@
-//! Defines the trait through which logs use a disk, as one flat directory of files. Tests implement it to simulate
-//! crashes and failures.
+//! Defines the trait through which logs use one flat directory. Tests implement it to simulate crashes and failures.
 
 use std::{fmt, io, sync::Arc};
 
@@ -9,8 +8,7 @@ mod real;
 pub use folder::{make_dir, write_private};
 pub use real::{OpenDirError, RealDisk};
 
-/// A directory in which a log keeps its files. A file that was created, renamed or removed stays so after a power
-/// cut only once [`Disk::sync_dir`] has returned.
+/// A log's directory. Creations, renames and removals survive a power cut only after [`Disk::sync_dir`] has returned.
 pub trait Disk: Send + Sync + fmt::Debug + 'static {
     /// Returns the names of all files.
     fn list(&self) -> io::Result<Vec<String>>;
@@ -19,8 +17,7 @@ pub trait Disk: Send + Sync + fmt::Debug + 'static {
     fn create(&self, name: &str, allocate: u64) -> io::Result<Arc<dyn DiskFile>>;
     /// Opens a file that exists.
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
-    /// Renames a file, and replaces the file that already has the new name. The change is atomic, and survives a
-    /// power cut after [`Disk::sync_dir`].
+    /// Renames a file atomically, replacing any file named `to`. The change is durable after [`Disk::sync_dir`].
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     /// Removes a file; open handles can still read it.
     fn remove(&self, name: &str) -> io::Result<()>;
@@ -38,11 +35,9 @@ pub trait Disk: Send + Sync + fmt::Debug + 'static {
 pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
     /// Writes all of `bytes` at `offset`; on an error any part may have been written.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
-    /// Reads into `into` and returns the number of bytes. It is less than the length of `into` only at the end of
-    /// the file.
+    /// Reads into `into` and returns the number of bytes, which falls short only at the end of the file.
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize>;
-    /// Makes everything durable that was written. After an error it stays unknown which of the unsynced bytes are
-    /// durable, even if a later sync succeeds.
+    /// Makes all writes durable. After an error the unsynced bytes stay in doubt, even if a later sync succeeds.
     fn sync(&self) -> io::Result<()>;
     /// Sets the length of the file, in bytes.
     fn truncate(&self, len: u64) -> io::Result<()>;

@@ -15,16 +15,14 @@ pub enum Origin {
     Replay { letter: LetterId },
 }
 
-/// An accepted event, which the journal makes durable. It holds everything that processing needs, so that
-/// processing it again gives the same result.
+/// An accepted event. It holds all that processing needs, so that processing it again gives the same result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     pub ingestor: IngestorUid,
     /// Digest of the decision spec by which the event is processed: the part of the Ingestor's spec that maps,
     /// filters and deduplicates events. `Journal::put_spec` has stored the spec's text.
     pub spec: SpecDigest,
-    /// Id of the event. It is the sender's id with its origin before it, such as `header/…`. If the sender gave
-    /// none, the gateway made one when it accepted the event.
+    /// The sender's id, prefixed with its origin (`header/…`). If the sender gave none, the gateway made one.
     pub event_id: Arc<str>,
     /// Key by which the gateway recognises a repeated delivery of this event; `None` if the sender gave no id.
     pub key: Option<Key>,
@@ -34,8 +32,7 @@ pub struct Event {
     pub origin: Origin,
     /// W3C `traceparent` of the request that brought the event.
     pub traceparent: Option<Box<str>>,
-    /// Headers of the request that brought the event: names in lower case with their values, in order, repeated
-    /// ones kept. Headers with credentials are left out.
+    /// The request's headers in order, with lower-case names. Repeated ones are kept, those with credentials not.
     pub headers: Vec<(Box<str>, Box<str>)>,
     /// The raw query string, without `?`.
     pub query: Box<str>,
@@ -49,8 +46,7 @@ pub struct Record {
     pub event: Event,
 }
 
-/// Reason why an event, or one of the items into which it was split, could not be processed and became a dead
-/// letter. A retry is useless.
+/// Why an event, or an item into which it was split, failed and became a dead letter. A retry is useless.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Letter {
     /// Index of the item, from 0, among those into which its event was split. 0 if the event wasn't split.
@@ -61,8 +57,7 @@ pub struct Letter {
     pub message: String,
 }
 
-/// Hash by which a gateway recognises a repeated delivery. It covers the Ingestor, the id that the sender gave the
-/// delivery, and where that id comes from, such as `github`.
+/// Hash that identifies a repeated delivery. It covers the Ingestor, the sender's id, and that id's origin (`github`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyHash(pub [u8; 16]);
 

@@ -37,8 +37,7 @@ impl fmt::Debug for LogId {
     }
 }
 
-/// Position of an event's record in a gateway's journal. It rises with every record, is never reused and stays
-/// below 2^52.
+/// Position of an event in a gateway's journal. It rises with every event, is never reused and stays below 2^52.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -96,8 +95,7 @@ pub struct Holder(pub Arc<str>);
 )]
 pub struct Epoch(pub u64);
 
-/// A bucket (shard) of the work. Each is one of [`BUCKETS`] contiguous ranges of the 64-bit FNV-1a hashes of
-/// Ingestor UIDs (KEP-5866).
+/// A shard of the work: one of [`BUCKETS`] contiguous ranges of the 64-bit FNV-1a hashes of Ingestor UIDs (KEP-5866).
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]

@@ -52,8 +52,8 @@ impl Tasks {
         self.stop_token.clone()
     }
 
-    /// Runs `task` in this group, in a tracing span with its name. If it panics, this is logged and
-    /// [`Tasks::broken`] reports it, because no other task does its work.
+    /// Runs `task` in this group, in a tracing span with its name. The task is essential: if it panics, the panic is
+    /// logged and [`Tasks::wait_for_panic`] returns, so that the process can stop.
     pub fn spawn<F>(&self, name: &'static str, task: F)
     where
         F: Future<Output = ()> + Send + 'static,
@@ -66,8 +66,7 @@ impl Tasks {
         });
     }
 
-    /// Runs one of many similar tasks, such as the one for a single connection. Unlike with [`Tasks::spawn`], a
-    /// panic is only logged, since the other tasks can go on.
+    /// Runs one of many similar tasks, such as a connection's. A panic is only logged, since the others can go on.
     pub fn spawn_contained<F>(&self, name: &'static str, task: F)
     where
         F: Future<Output = ()> + Send + 'static,
@@ -75,8 +74,7 @@ impl Tasks {
         self.spawn_tracked(name, task, || {});
     }
 
-    /// Spawns `task`, and a supervisor that waits for it and calls `on_panic` if it panics. [`Tasks::stop`] waits for
-    /// the supervisor.
+    /// Spawns `task`, and a supervisor that calls `on_panic` if it panics. [`Tasks::stop`] waits for the supervisor.
     #[expect(clippy::disallowed_methods, reason = "the one place that spawns")]
     fn spawn_tracked(
         &self,

@@ -1,5 +1,4 @@
-//! Replacements for the outside world in tests: clocks that a test moves, a disk that fails, and random choices
-//! that a seed repeats.
+//! Replacements for the outside world in tests: manual clocks, a disk that fails, and seeded random choices.
 
 pub mod clock;
 pub mod disk;

@@ -13,8 +13,7 @@ pub trait Clock: Send + Sync + fmt::Debug + 'static {
     fn now(&self) -> Millis;
     /// Returns the time of the monotonic clock.
     fn instant(&self) -> Instant;
-    /// Returns the time of this machine's own wall clock. It differs from [`Clock::now`] only in clocks that follow
-    /// another machine's time.
+    /// Returns this machine's own wall time. [`Clock::now`] differs only if the clock follows another machine's.
     fn own(&self) -> Millis {
         self.now()
     }

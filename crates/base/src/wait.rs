@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use crate::time::Clock;
 
-/// Awaits the future in the `Option`, and then sets it to `None`. Never returns if it is `None` already.
+/// Awaits the future in the `Option` and then clears it, as a branch of `select!`. Never returns if it is `None`.
 pub async fn optional<F: Future + Unpin>(future: &mut Option<F>) -> F::Output {
     match future {
         Some(running) => {

@@ -1,5 +1,4 @@
-//! Defines batches of events from sources inside the cluster, such as watches. The core that runs the source
-//! appends them to the journal, and no request brings them to the gateway.
+//! Defines batches of events from sources inside the cluster, such as watches. A core appends them, not a request.
 
 use std::sync::Arc;
 
@@ -23,14 +22,12 @@ pub struct Batch {
     pub events: Vec<Sourced>,
 }
 
-/// An event from a source inside the cluster, such as a changed Kubernetes object. The journal adds the other
-/// fields of an event, such as the settings by which it is processed (the Ingestor's decision spec).
+/// An event from a source inside the cluster, such as a changed object. The journal adds an event's other fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sourced {
     /// The event's id, which begins with its origin: `object/…` for an object's version, `line/…` for a log line.
     pub id: Arc<str>,
-    /// Key that recognises the event when it comes again, whatever its payload: an API server may write one version
-    /// of an object in several ways.
+    /// Idempotency key. The payload isn't compared: an API server may serialize one object version in several ways.
     pub key: Key,
     /// Header names in lower case with their values, as in [`Event::headers`](base::Event::headers).
     pub headers: Vec<(Box<str>, Box<str>)>,
@@ -48,8 +45,7 @@ pub struct BatchCounts {
     pub too_large: u64,
 }
 
-/// Reason why a batch of events was not stored, or only its beginning. The batch may be sent again, because the
-/// journal recognises the events that it has by their keys.
+/// Why a batch was not stored, or only in part. It may be sent again: the journal recognises events by their keys.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotTaken {
     /// Another core owns the Ingestor's bucket.
@@ -73,6 +69,8 @@ pub enum NotTaken {
 }
 
 impl From<AppendError> for NotTaken {
+    /// Converts the error of appending one event into the error of its batch. `ShareFull` is the Ingestor's exhausted
+    /// quota, and `NoSpec` means that the journal doesn't have the Ingestor's mapping yet.
     fn from(error: AppendError) -> Self {
         match error {
             AppendError::ShareFull | AppendError::Full | AppendError::NoSpace => {
@@ -80,6 +78,7 @@ impl From<AppendError> for NotTaken {
             }
             AppendError::UnknownSpec(_) => Self::NoSpec,
             AppendError::Closing => Self::Closing,
+            // Only `Disk` occurs here: a batch counts duplicate and oversized events, and has no replays.
             AppendError::Disk(_)
             | AppendError::Conflict(_)
             | AppendError::TooLarge { .. }

@@ -1,8 +1,7 @@
 //! Defines the test cases that every implementation of the journal must pass, grouped by the traits in `port`.
 //!
-//! A case opens a journal on the storage that it is given, cuts the power where it says so, opens
-//! the journal again, and panics where the journal breaks what `port` promises. The cases of a log need no
-//! more than a log.
+//! A case opens a journal on the given storage, may cut the power and reopen it, and panics where the journal breaks
+//! what `port` promises. The cases of a log need no more than a log.
 
 #![expect(
     clippy::unwrap_used,
@@ -65,11 +64,9 @@ with_defaults! {
 
 /// Storage of a journal under test: opens the journal and cuts its power.
 pub trait Storage: Send + Sync + fmt::Debug {
-    /// Opens a journal: an empty one, or the one that this storage already has. The journal opened before must have
-    /// been dropped.
+    /// Opens the storage's journal, or an empty one. The journal opened before must have been dropped.
     fn open(&self, limits: Limits) -> Arc<dyn Journal>;
-    /// Cuts the power: from now on nothing reaches the storage, and what was not durable is lost
-    /// when the journal is opened again.
+    /// Cuts the power: nothing reaches the storage any more, and what was not durable is lost at the next `open`.
     fn cut_power(&self);
     /// Returns the clock of the journals that this storage opens.
     fn clock(&self) -> &ManualClock;
@@ -227,7 +224,6 @@ pub const LETTERS: &[(&str, Case)] = cases! { Subject::Journal:
         the_oldest_dead_letters_leave;
 };
 
-/// Test cases for all parts of a journal.
 pub const CASES: &[(&str, Case)] = &concat::<
     { LOG_OF_A_JOURNAL.len() + ENDPOINTS.len() + INTAKE.len() + LETTERS.len() },
 >([LOG_OF_A_JOURNAL, ENDPOINTS, INTAKE, LETTERS]);
@@ -319,7 +315,6 @@ fn limit(records: u32) -> FetchLimit {
     }
 }
 
-/// Commits the outcome of one event.
 async fn commit(subscription: &dyn Subscription, ingestor: &IngestorUid, id: RecordId, end: End) {
     let ends = vec![ended(id, end)];
     subscription.commit(ingestor, ends).await.unwrap();

@@ -1,20 +1,17 @@
-//! Remembers which keys of a table changed last, so that a reader needn't look at the whole table again. Does no
-//! I/O.
+//! Remembers which keys of a table changed last, so that a reader needn't read the whole table again. Does no I/O.
 //!
 //! ```text
 //!  note(a) note(b) note(a) ──▶ order: b, a ──since(cursor)──▶ These([…]) or, after too many, All
 //! ```
 //!
-//! Each reader keeps a cursor of its own. There is no queue for any of them: a reader that comes late
-//! finds each thing once, however often it changed.
+//! Each reader has its own cursor, but no queue: a late reader finds each key once, however often it changed.
 
 use std::{
     collections::{BTreeMap, HashMap},
     hash::Hash,
 };
 
-/// Maximum number of changed keys that are remembered. A reader that missed more reads the whole table, which then
-/// costs little more.
+/// Maximum number of remembered keys. A reader that missed more reads the whole table, which then costs little more.
 const MAX_REMEMBERED: usize = 4_096;
 
 /// Position up to which a reader has seen the changes of a table. The default has seen none.
@@ -31,7 +28,7 @@ pub enum Since<K> {
 }
 
 impl<K> Since<K> {
-    /// Converts each changed key. `All` stays as it is.
+    /// Converts each key in this set of changed keys. `All` (any key may have changed) stays as it is.
     pub fn map<T>(self, convert: impl FnMut(K) -> T) -> Since<T> {
         match self {
             Self::All => Since::All,
@@ -43,10 +40,9 @@ impl<K> Since<K> {
 /// Remembers which keys of a table changed last, each once, for any number of readers.
 #[derive(Debug)]
 pub struct Changes<K> {
-    /// Number of the latest change. Later changes get higher numbers.
+    /// Sequence number of the latest change.
     latest_change: u64,
-    /// Value of `latest_change` when a reader last asked for changes. A key that has changed since then
-    /// keeps its number if it changes again, because no reader has seen the first change yet.
+    /// Value of `latest_seq` at the last read. A key with a newer, still unread change keeps its sequence number.
     last_read_change: u64,
     /// Number of the latest change whose key is forgotten. A reader that hasn't seen it must read the whole table.
     newest_forgotten: u64,
@@ -57,7 +53,7 @@ pub struct Changes<K> {
 impl<K> Default for Changes<K> {
     fn default() -> Self {
         Self {
-            // Above the cursor of a new reader, which has to look at everything.
+            // A new reader's cursor is 0. Sequence numbers start above it, so that reader is told to read everything.
             latest_change: 1,
             last_read_change: 1,
             newest_forgotten: 1,

@@ -17,7 +17,7 @@ pub enum End {
     DeadLettered,
 }
 
-/// Number of items, the parts into which one event was exploded, for each outcome ([`End`]).
+/// Number of items, the parts into which one event was exploded, for each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Items {
     pub observed: u32,
@@ -59,7 +59,7 @@ pub struct Tally {
     pub last_accepted_at: Option<Millis>,
 }
 
-/// Number of items for each outcome ([`End`]), over all events of an Ingestor.
+/// Number of items for each outcome, over all events of an Ingestor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ItemTally {
     pub observed: u64,

@@ -1,5 +1,4 @@
-//! Defines the facts that a gateway knows of each Ingestor. The core that owns the Ingestor writes them into the
-//! Ingestor's status.
+//! Defines the state (facts) of each Ingestor at a gateway. The owning core writes it into the Ingestor's status.
 //!
 //! The gateway writes no Kubernetes object; it serves these facts beside the tallies.
 
@@ -51,9 +50,9 @@ impl fmt::Display for SecretState {
 }
 
 impl SecretState {
-    /// Merges the key problems of all `auth` entries of an Ingestor into one state. `is_closed` means that no entry has
-    /// usable keys. Only the first problem is returned then, so that the Ingestor's condition gets a precise reason,
-    /// such as `SecretMissing`.
+    /// Merges the key problems of all `auth` entries of an Ingestor into one state. No problem gives the default,
+    /// `Usable`, and several give `NoKeys` with all their texts. If no entry has usable keys, only the first problem is
+    /// returned, so that the Ingestor's condition gets a precise reason, such as `SecretMissing`.
     #[must_use]
     pub fn of_all(mut problems: Vec<Self>, is_closed: bool) -> Self {
         if is_closed {
@@ -68,25 +67,21 @@ impl SecretState {
     }
 }
 
-/// Values of a Secret that are not used as keys, although the endpoint accepts requests with other keys. A value is
-/// too short, there are too many values, or the scheme can't read it. Requests signed with such a value are
-/// refused.
+/// Values of a Secret that are not used as keys: too short, too many, or unreadable for the scheme. Requests signed
+/// with such a value are refused, while the other keys work.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unused {
     pub secret: String,
     pub values: usize,
 }
 
-/// Reason why the gateway doesn't use an Ingestor's newest spec, or has closed its endpoint. The text says where
-/// the mistake is and what is wrong.
+/// Why the gateway doesn't use an Ingestor's newest spec, or closed its endpoint. The text says what is wrong where.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// An expression in the Ingestor's spec doesn't compile. The endpoint goes on under the last spec that did, if
-    /// any.
+    /// An expression doesn't compile. The endpoint goes on under the last spec that did, if any.
     #[error("{0}")]
     Expression(String),
-    /// The source of events, an entry of `auth` or a limit in the Ingestor's spec can't be used. The endpoint
-    /// accepts no requests.
+    /// The source of events, an entry of `auth` or a limit can't be used. The endpoint accepts no requests.
     #[error("{0}")]
     Configuration(String),
 }
@@ -119,21 +114,18 @@ pub struct Facts {
     pub secret: SecretState,
     /// Values of Secrets that are not used as keys: one item for each entry of `auth` whose Secret has any.
     pub unused: Vec<Unused>,
-    /// Messages that say which values of a Secret are used as keys. There is one for each Secret with several
-    /// values, if the `auth` entry doesn't name its keys in `key`.
+    /// For each Secret with several values whose `auth` entry has no `key`: a message that says which are used.
     pub keys: Vec<String>,
     /// True if the Ingestor's share of the journal is full.
     pub share_full: bool,
     /// True if the last event was stored in only one region, although it should have been in two.
     pub single: bool,
-    /// Reason why the Ingestor's newest spec was refused. New events are then processed by an earlier spec, or
-    /// refused. `None`: the newest spec wasn't refused.
+    /// Why the newest spec was refused, if it was. New events are then processed by an earlier spec, or refused.
     pub refused: Option<Refusal>,
     pub endpoint: Option<String>,
     /// An entry for each reason for which requests were refused.
     pub refused_requests: Vec<RefusedRequests>,
-    /// Why the API server gets no Observations of the Ingestor, as its status says. Only the gateway's own page
-    /// needs it: cores aren't told.
+    /// Why no Observations are written, as the Ingestor's status says. Only for the gateway's page: cores aren't told.
     pub writes_held: Option<String>,
 }
 
@@ -145,9 +137,8 @@ pub trait FactSource: Send + Sync + fmt::Debug + 'static {
     /// Returns the state of each Ingestor that the gateway knows. The order is undefined.
     fn all(&self) -> Vec<(IngestorUid, Facts)>;
 
-    /// Returns the Ingestors whose state ([`Facts`]) has changed since the call that returned this cursor, and the
-    /// cursor for the next call. `None` instead of a state: the gateway doesn't know the Ingestor any more. This
-    /// default implementation records no changes, and returns [`Since::All`]: every state may have changed.
+    /// Returns the next cursor, and the Ingestors whose state has changed since `cursor`. `None` instead of a state:
+    /// the gateway doesn't know the Ingestor any more. The default tracks nothing: every state may have changed.
     fn since(&self, _cursor: Cursor) -> (Cursor, Since<(IngestorUid, Option<Facts>)>) {
         (Cursor::default(), Since::All)
     }

@@ -1,14 +1,12 @@
-//! The journal stores accepted events durably on disk. The gateway appends the events, and the engine in the cores
-//! fetches and processes them.
+//! The journal stores accepted events durably on disk. The gateway appends them, and cores fetch and process them.
 //!
 //! ```text
 //!  gateway ──append──▶ [ record, record, … ] ──fetch──▶ engine
 //!                        one queue per Ingestor ◀──commit(ends, dead letters)──
 //! ```
 //!
-//! An append returns only when the record would survive a power cut. Each Ingestor has a queue of
-//! its own; its uncommitted records come in order, also on redelivery. A commit records an *end*
-//! for each position under the subscriber's epoch, so that every event is counted exactly once.
+//! An append returns only when the record would survive a power cut. Each Ingestor's unfinished records come in order,
+//! also on redelivery. A commit stores each one's outcome under the subscriber's epoch, so it is counted exactly once.
 //!
 //! - A *bucket* (shard) is a fixed part of all Ingestors, which one core owns. Its *epoch* is a number that rises
 //!   with each new owner.
@@ -16,9 +14,8 @@
 //! - An *item* is one of the parts into which `explode` splits an event.
 //! - A *tenant* is a namespace, and a *segment* a file of the journal.
 //!
-//! This file declares the data, `port` what an engine implements, in traits of one job each. `whole`
-//! has all of it in one trait, for those who hold a journal. `cases` is the conformance suite that
-//! every engine passes; `wal` is the segment log.
+//! This file declares the data, and `port` the traits that an engine implements, one for each job. `whole` combines
+//! them in one trait. `cases` is the conformance suite that every engine passes; `wal` is the segment log.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
@@ -62,8 +59,7 @@ pub use EarlierDelivery as Seen;
 #[doc(hidden)]
 pub use NewsCursor as Heard;
 
-/// Error of a core's call about a bucket that it has lost: another core has claimed the bucket, or the same core
-/// has claimed it again under a higher epoch. Nothing was changed.
+/// Error of a call about a bucket that another core, or this one at a higher epoch, has claimed. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("bucket {} is held by {} at epoch {}", bucket.0, holder.0, epoch.0)]
 pub struct Fenced {
@@ -77,8 +73,7 @@ pub struct Fenced {
 /// Error of a call on a core's subscription to a journal.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SubscriptionError {
-    /// The core doesn't have the bucket in this subscription: it has never claimed it, or another core has claimed
-    /// it since. The subscription's other buckets are not affected.
+    /// This subscription never claimed the bucket, or lost it to another core. Its other buckets are not affected.
     #[error(transparent)]
     Fenced(#[from] Fenced),
     /// The journal's disk failed or is full. The call had no effect that a core could see, and may be made again.
@@ -95,8 +90,7 @@ pub enum SubscriptionError {
 pub struct FetchLimit {
     /// Maximum number of events to fetch.
     pub records: NonZeroU32,
-    /// Bytes of event bodies after which the fetch stops. The event that passes this bound is still included, so at
-    /// least one comes.
+    /// Bytes of bodies after which the fetch stops. The event that passes the bound is included, so at least one comes.
     pub bytes: usize,
 }
 
@@ -104,8 +98,7 @@ pub struct FetchLimit {
 pub struct Fetched {
     /// Fetched events, in the order of their positions in the journal.
     pub records: Vec<Record>,
-    /// True if the Ingestor's queue has no events after the fetched ones. If so, [`Subscription::ready`] names the
-    /// queue when new events come.
+    /// True if the queue has no further events. [`Subscription::ready`] then names it when new ones come.
     pub end: bool,
 }
 
@@ -133,8 +126,7 @@ pub struct Stats {
     pub keys: u64,
     /// Number of idempotency keys that were dropped before their window was over.
     pub keys_evicted: u64,
-    /// Age of the oldest remembered idempotency key. If keys are dropped early, this is how long repeated
-    /// deliveries are really recognised.
+    /// Age of the oldest idempotency key. If keys are evicted early, this is the effective deduplication window.
     pub key_window: Option<Duration>,
     /// Number of dead letters that the journal keeps now.
     pub letters: u64,

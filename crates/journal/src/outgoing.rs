@@ -9,8 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Fenced;
 
-/// Number of Observations in the cluster, and from which number on some namespaces' events wait. Both are 0 if no
-/// core has told them, as those of older releases don't.
+/// Number of Observations, and the limit at which some namespaces' events wait. 0 until told; old cores don't tell.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredObservations {
     pub count: u64,
@@ -68,8 +67,7 @@ pub enum NotSent {
     Closing,
 }
 
-/// Sends Observations to the receivers of Destinations. A request that has begun is finished even if its caller
-/// stops waiting.
+/// Sends Observations to Destinations. A request that has begun is finished even if its caller stops waiting.
 pub trait Sender: Send + Sync + fmt::Debug + 'static {
     fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>>;
 }

@@ -16,13 +16,11 @@ use crate::{
     port::{Endpoints, IngestorStates, Intake, Letters, Log, Queues},
 };
 
-/// Wraps a [`Journal`], or a [`Source`] (a journal as cores see it), so that code can use it through the traits of
-/// [`port`](crate::port). Each of these traits covers one task of a journal, such as storing events.
+/// Adapts a [`Journal`] or a [`Source`] (a journal as cores see it) to the narrower traits of [`port`](crate::port).
 #[derive(Debug)]
 pub struct Parts<T: ?Sized>(pub Arc<T>);
 
-/// Implements methods of a trait for `Parts`, such as those of `Log`. Each calls the method with the same name of
-/// the journal or source that `Parts` wraps.
+/// Implements trait methods for `Parts`. Each calls the wrapped journal's or source's method of the same name.
 macro_rules! as_the_whole_does {
     ($(fn $name:ident(&self $(, $argument:ident: $type:ty)*) -> $answer:ty;)*) => {
         $(fn $name(&self $(, $argument: $type)*) -> $answer {
@@ -32,6 +30,8 @@ macro_rules! as_the_whole_does {
 }
 
 impl Log for Parts<dyn Journal> {
+    /// Appends `event` with these headers, by forwarding to the wrapped [`Journal`]. `Parts` adapts a whole journal to
+    /// narrower traits; [`Log`] is the one for storing events.
     fn append_with(
         self: Arc<Self>,
         event: Event,

@@ -5,8 +5,7 @@
 //!                                        ◀──Fenced(bucket)──────── another claimed it
 //! ```
 //!
-//! A core has one subscription per log. It gains and loses buckets one by one, each under an epoch
-//! of its own; when another core takes a bucket, all other buckets go on.
+//! A core has one subscription per log. It gains and loses each bucket independently, under an epoch of its own.
 
 use std::{fmt, future::ready, sync::Arc};
 
@@ -37,7 +36,7 @@ pub struct Claim {
     pub epoch: Option<Epoch>,
 }
 
-/// Marks which changes of Ingestors' event counts and [`Facts`] a reader has seen. The default has seen none.
+/// Marks which changes of Ingestors' event counts and states a reader has seen. The default has seen none.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NewsCursor {
     pub tallies: Cursor,
@@ -62,10 +61,9 @@ pub struct News {
 pub trait Subscription: Send + Sync + fmt::Debug + 'static {
     fn log(&self) -> LogId;
 
-    /// Claims buckets for this core, each under an epoch. The journal stores core and epoch before it serves the
-    /// bucket's events, and then refuses calls with a lower epoch, and calls of other cores with the same epoch. If
-    /// this core already has the bucket, it continues without a pause, and outcomes that are just being stored
-    /// count under the new epoch.
+    /// Claims buckets for this core. The journal stores core and epoch before it serves a bucket's events, and then
+    /// refuses lower epochs, and other cores with the same epoch. If this core already has the bucket, it continues
+    /// without a pause, and outcomes that are just being stored count under the new epoch.
     ///
     /// Returns the refused claims, for which nothing was changed; all others succeeded.
     fn claim(&self, claims: Vec<Claim>) -> BoxFuture<'_, Result<Vec<Fenced>, SubscriptionError>>;
@@ -80,13 +78,11 @@ pub trait Subscription: Send + Sync + fmt::Debug + 'static {
     /// Waits until new events are stored for Ingestors in this core's buckets, and returns these Ingestors. After
     /// the core has claimed a bucket, all Ingestors in it that have unfinished events are returned, too.
     ///
-    /// If another core has claimed a bucket, this fails once with
-    /// [`SubscriptionError::Fenced`]; the bucket has left this subscription by then. The other
-    /// buckets go on, and the caller calls this again.
+    /// If another core has claimed a bucket, this fails once with [`SubscriptionError::Fenced`]. The bucket has left
+    /// this subscription by then. The other buckets go on, and the caller calls this again.
     fn ready(&self) -> BoxFuture<'_, Result<Vec<IngestorUid>, SubscriptionError>>;
 
-    /// Returns unfinished events of one Ingestor's queue, in order, starting behind `after`, or with the oldest
-    /// when it is `None`.
+    /// Returns an Ingestor's unfinished events in order, from behind `after`, or from the oldest if that is `None`.
     fn fetch(
         &self,
         ingestor: &IngestorUid,
@@ -94,8 +90,7 @@ pub trait Subscription: Send + Sync + fmt::Debug + 'static {
         limit: FetchLimit,
     ) -> BoxFuture<'_, Result<Fetched, SubscriptionError>>;
 
-    /// Returns the text of a decision spec. Each unfinished event contains the digest of the spec by which it must
-    /// be processed.
+    /// Returns the text of a decision spec. Each unfinished event has the digest of the spec that must process it.
     fn spec(
         &self,
         digest: SpecDigest,
@@ -130,6 +125,8 @@ pub struct Local {
 }
 
 impl Local {
+    /// Creates the interface through which a core reads a `journal` in its own process. `state_source` has the
+    /// gateway's state of each Ingestor. Nothing is sent to Destinations until [`Local::sending`] sets a sender.
     #[must_use]
     pub fn new(journal: Arc<dyn Journal>, facts: Arc<dyn FactSource>) -> Self {
         Self {
@@ -158,8 +155,7 @@ impl Local {
         }
     }
 
-    /// Sets the token that is cancelled when the gateway prepares to stop. Cores can then no longer store events
-    /// from inside the cluster in its journal, or send Observations to Destinations through it.
+    /// Sets the token that is cancelled when the gateway drains. Cores can then neither append nor send through it.
     #[must_use]
     pub fn until(self, draining: CancellationToken) -> Self {
         Self { draining, ..self }
@@ -178,6 +174,7 @@ impl Queues for Local {
         self.journal.log()
     }
 
+    /// Subscribes the core with the identity `holder` to the event queues of the journal in this process.
     fn open(
         &self,
         holder: Holder,
@@ -215,7 +212,8 @@ impl IngestorStates for Local {
         self.fact_source.all()
     }
 
-    /// Returns the changes of Ingestors' event counts and states since `cursor`. `heard` is the next cursor.
+    /// Returns which Ingestors' event counts (`tallies`) and states at the gateway (`facts`) changed since `cursor`.
+    /// The caller passes the result's `heard` as its next cursor.
     fn news(&self, cursor: NewsCursor) -> News {
         let (tally_cursor, changed_tallies) = self.journal.tallies_since(cursor.tallies);
         let (facts_cursor, changed_facts) = self.fact_source.since(cursor.facts);
@@ -251,6 +249,8 @@ impl Intake for Local {
         async {}.boxed()
     }
 
+    /// Sends Observations to a Destination through this process's gateway, if the calling core still owns the
+    /// Destination's bucket (shard). Destinations are sharded by UID like Ingestors, so the Ingestors' check is reused.
     fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
         async move {
             let sender = self.sender.as_ref().ok_or(NotSent::Unsupported)?;

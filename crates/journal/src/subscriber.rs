@@ -11,7 +11,7 @@ pub fn everything() -> Vec<Claim> {
     claims((0..BUCKETS).map(Bucket))
 }
 
-/// Returns claims for these buckets. The journal chooses the epoch.
+/// Returns a claim (a core's request to own a shard) for each bucket. The journal chooses the fencing token `epoch`.
 pub fn claims(buckets: impl IntoIterator<Item = Bucket>) -> Vec<Claim> {
     let claim = |bucket| Claim {
         bucket,
@@ -20,7 +20,7 @@ pub fn claims(buckets: impl IntoIterator<Item = Bucket>) -> Vec<Claim> {
     buckets.into_iter().map(claim).collect()
 }
 
-/// Opens a core's subscription to a journal, and claims these buckets.
+/// Subscribes the core named `holder` to a journal, and claims these buckets (shards) for it.
 ///
 /// # Errors
 /// The journal is closed, its disk fails, or a bucket is refused.
@@ -30,7 +30,8 @@ pub async fn subscribe(
     claims: Vec<Claim>,
 ) -> Result<Arc<dyn Subscription>, SubscriptionError> {
     let subscription = journal.subscribe(Holder(holder.into()))?;
-    match subscription.claim(claims).await?.pop() {
+    let mut refused_claims = subscription.claim(claims).await?;
+    match refused_claims.pop() {
         Some(fenced) => Err(fenced.into()),
         None => Ok(subscription),
     }

@@ -44,8 +44,9 @@ pub fn add(sum: &mut Tally, tally: &Tally) {
 /// Merges the states of one Ingestor at several gateways. `None`: no gateway knows the Ingestor.
 ///
 /// The Ingestor is served if any gateway serves it, and the generation is the lowest of all. A problem at any gateway
-/// is kept: the worst state of a Secret, a full share of the journal, a refused spec, or an event that is stored in
-/// only one region (`single`).
+/// is kept: the worst state of a Secret, a full storage quota (`share_full`), a refused spec (`refused`), or an event
+/// that is stored in only one region (`single`). The notes on which values of Secrets are ignored (`unused`) or used
+/// (`keys`) are not added up: the longest list is taken.
 pub fn merge(per_gateway: impl IntoIterator<Item = Facts>) -> Option<Facts> {
     per_gateway.into_iter().reduce(|mut merged, other| {
         merged.generation = merged.generation.min(other.generation);

@@ -1,5 +1,4 @@
-//! Implements the journal of one gateway as a log of files (segments) on disk. Many events are made durable by one
-//! sync, the group commit.
+//! Implements a gateway's journal as a log of files (segments). One sync, the group commit, makes many events durable.
 //!
 //! ```text
 //!  append ─▶ stage ─▶ engine: write, sync, apply ─▶ answer        the committer, one thread
@@ -65,8 +64,7 @@ pub use options::Mutant;
 pub use options::{Durability, Options, OptionsError};
 pub use recover::RecoverError;
 
-/// An open journal: files with accepted events, called segments. Dropping it syncs what waits to be written, and
-/// releases its directory.
+/// An open journal. Dropping it syncs what waits to be written, and releases its directory.
 pub struct Wal {
     engine: Arc<Engine>,
     committer: Mutex<Option<JoinHandle<()>>>,
@@ -97,8 +95,7 @@ pub enum OpenError {
 }
 
 impl Wal {
-    /// Opens the journal in `dir`, which is created if it is missing. This reads the whole journal, so call it only
-    /// where blocking is allowed.
+    /// Opens the journal in `dir`, which is created if it is missing. This blocks while it reads the whole journal.
     ///
     /// # Errors
     /// The options contradict each other, another process uses the directory, or the journal can't be read.
@@ -128,8 +125,7 @@ impl Wal {
         Self::start(Self::engine_on(disk, options, clock, seed)?)
     }
 
-    /// Opens the journal on any disk, without a thread that writes. Only [`Wal::step`] writes, so that a test can
-    /// repeat exactly the same steps.
+    /// Opens the journal on any disk, without a writer thread. Only [`Wal::step`] writes, so a test is repeatable.
     ///
     /// # Errors
     /// The journal can't be opened, for the reasons that [`Wal::open`] names.
@@ -166,8 +162,7 @@ impl Wal {
         Ok(Engine::new(disk, options, clock, recovered))
     }
 
-    /// Writes and syncs everything that callers wait for, in one group commit. Returns false when nothing is left
-    /// to do.
+    /// Writes and syncs all that callers wait for, in one group commit. Returns false when nothing is left to do.
     #[cfg(feature = "testing")]
     pub fn step(&self) -> bool {
         self.engine.commit_round() == engine::NextStep::Again
@@ -209,7 +204,8 @@ impl Wal {
         self.engine.disk.release();
     }
 
-    /// Appends an event to the journal. With `force`, the replay of an already replayed dead letter is allowed.
+    /// Appends an event and waits until it is durable. `may_replay_again` matters only if the event replays a dead
+    /// letter: it skips the check that the dead letter wasn't replayed before.
     async fn append_event(&self, event: Event, force: bool) -> Result<Appended, AppendError> {
         let limit = self.engine.options.record_bytes;
         let encoded = EncodedEvent::new(&event, headers_of(&event), force, limit)?;
@@ -219,9 +215,9 @@ impl Wal {
         self.finish_append(encoded, admission).await
     }
 
-    /// Waits until an encoded event is durable, or turns out to be a repeated delivery. `admission` is the result of
-    /// the caller's attempt to add the event to the next group commit. If that commit is full or writes the same
-    /// idempotency key, this function waits for it and tries again.
+    /// Waits until an encoded event is durable, or turns out to be a duplicate delivery (`Replayed`). `attempt` is the
+    /// result of the caller's attempt to add the event to the next group commit. If that commit is full or writes the
+    /// same idempotency key, this function waits for it and tries again.
     async fn finish_append(
         &self,
         encoded: EncodedEvent,
@@ -248,8 +244,7 @@ impl Wal {
         }
     }
 
-    /// Reads from disk the first delivery that had this idempotency key. `None`: the key's entry was moved or lost
-    /// since it was looked up, and the caller must try again.
+    /// Reads the first delivery that had this idempotency key. `None`: its entry was moved or lost, so try again.
     async fn read_earlier_delivery(
         &self,
         key: &KeySlot,

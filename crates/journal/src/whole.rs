@@ -31,6 +31,8 @@ pub trait Journal: Send + Sync + fmt::Debug + 'static {
 
     fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>>;
 
+    /// Appends `event` with `headers` instead of its own. They are passed borrowed so that a journal can encode them
+    /// without a copy; this default copies them.
     fn append_with(
         self: Arc<Self>,
         event: Event,
@@ -40,15 +42,13 @@ pub trait Journal: Send + Sync + fmt::Debug + 'static {
         async move { self.append(Event { headers, ..event }).await }.boxed()
     }
 
-    /// Returns whether an event with this idempotency key came before. The default, for a journal that can't tell,
-    /// is false.
+    /// Returns whether this idempotency key came before. The default, for a journal that can't tell, is false.
     fn remembers(&self, _ingestor: &IngestorUid, _key: &KeyHash, _now: Millis) -> bool {
         false
     }
 
-    /// Stores events from a source inside the cluster, such as changed Kubernetes objects. This default
-    /// implementation refuses them. It is for a journal that can't check whether the calling core owns the
-    /// Ingestor's bucket.
+    /// Stores events from a source inside the cluster, such as changed Kubernetes objects. The default refuses them. It
+    /// is for a journal that can't check whether the calling core owns the Ingestor's bucket.
     fn append_all(&self, _batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         async { Err(NotTaken::Unsupported) }.boxed()
     }
@@ -63,9 +63,7 @@ pub trait Journal: Send + Sync + fmt::Debug + 'static {
 
     fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
 
-    /// Returns the Ingestors whose event counts changed since an earlier call, which returned the cursor. This
-    /// default implementation, for a journal that doesn't track changes, returns [`Since::All`]: any may have
-    /// changed.
+    /// Returns the event counts that changed since the cursor. The default tracks nothing: any may have changed.
     fn tallies_since(&self, _cursor: Cursor) -> (Cursor, Since<(IngestorUid, Option<Tally>)>) {
         (Cursor::default(), Since::All)
     }
@@ -80,8 +78,7 @@ pub trait Journal: Send + Sync + fmt::Debug + 'static {
 
     fn letter(&self, id: LetterId) -> BoxFuture<'_, Option<DeadLetter>>;
 
-    /// Returns the dead letters of an event that were not replayed yet. The default, for a journal that can't tell,
-    /// is none.
+    /// Returns an event's dead letters that were not replayed yet. The default can't tell, and returns none.
     fn unsettled(&self, _record: RecordId) -> Vec<LetterId> {
         Vec::new()
     }
@@ -93,8 +90,7 @@ pub trait Journal: Send + Sync + fmt::Debug + 'static {
     fn close(&self) -> BoxFuture<'_, ()>;
 }
 
-/// Implements methods of `Journal` or `Source`, which combine several smaller traits, such as `Log` and `Queues`.
-/// Each calls the method with the same name in the smaller trait that is given before it.
+/// Implements methods of `Journal` or `Source`. Each calls the same method of the smaller trait named before it.
 macro_rules! as_a_part_does {
     ($($part:ident: fn $name:ident(&self $(, $argument:ident: $type:ty)*) -> $answer:ty;)*) => {
         $(fn $name(&self $(, $argument: $type)*) -> $answer {
@@ -104,6 +100,7 @@ macro_rules! as_a_part_does {
 }
 
 impl<T: Log + Endpoints + Intake + Letters> Journal for T {
+    /// Appends `event` with these borrowed headers. Forwards to [`Log`], the part of a journal that stores events.
     fn append_with(
         self: Arc<Self>,
         event: Event,
@@ -152,9 +149,8 @@ pub trait Source: Send + Sync + fmt::Debug + 'static {
         found.map(|(_, tally)| tally).unwrap_or_default()
     }
 
-    /// Returns the Ingestors whose event counts or states at the gateway ([`Facts`]) have changed since an earlier
-    /// call. `cursor` comes from the result of that call. This default implementation records no changes, and
-    /// returns [`Since::All`]: any may have changed.
+    /// Returns which Ingestors' event counts (`tallies`) and states at the gateway (`facts`) changed since `cursor`,
+    /// and the next cursor (`heard`). This default tracks no changes, so it reports that all may have changed.
     fn news(&self, cursor: NewsCursor) -> News {
         News {
             heard: cursor,

@@ -31,8 +31,7 @@ use journal::{
 
 type Client = pb::journal_client::JournalClient<Channel>;
 
-/// Maximum time in which a gateway must send its first message, or answer a core's request. A slow disk needs far
-/// less, and a dead gateway is still noticed soon.
+/// Time limit for a gateway's first message or answer. A slow disk needs far less, and a dead gateway is noticed soon.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
@@ -43,8 +42,7 @@ pub enum ConnectError {
     Silent,
 }
 
-/// Client with which a core uses the journal of one gateway over the network. The connection ends when the client
-/// and all its subscriptions are dropped.
+/// A core's client for one gateway's journal. The connection ends when it and all its subscriptions are dropped.
 #[derive(Debug)]
 pub struct Remote {
     shared: Arc<Shared>,
@@ -60,8 +58,7 @@ struct Shared {
     states: Mutex<StateTable>,
     fact_changes: watch::Sender<u64>,
     is_reachable: watch::Sender<bool>,
-    /// Cancelled when this client and its subscriptions are dropped, or when the gateway has restarted with another
-    /// journal, for example on a new disk. It ends the connection.
+    /// Ends the connection when this client and its subscriptions are dropped, or the gateway has another journal.
     stop: CancellationToken,
     /// Id of the journal that the gateway has now, if it restarted with another one than before.
     new_log_id: OnceLock<LogId>,
@@ -87,6 +84,7 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
             let update = update.ok_or_else(|| Status::unavailable("nothing was told"))?;
             let log = LogId(update.log);
             gateway = gateway.or_else(|| codec::pod(&update.gateway));
+            // The snapshot may take several messages. `apply` returns true for the last one.
             if states.apply(update).map_err(malformed_status)? {
                 break log;
             }
@@ -149,7 +147,8 @@ fn unreachable_error(status: &Status) -> SubscriptionError {
 }
 
 impl Shared {
-    /// Receives the event counts and states of the gateway's Ingestors, and connects again after each break. Ends
+    /// Receives the gateway's updates (`pb::Standing`) of its Ingestors' event counts and states, and reconnects after
+    /// each break. The first stream updates the current table; a later one fills a new table, which replaces it. Ends
     /// when the gateway has restarted with another journal, for example on a new disk.
     async fn watch_states(&self, first_stream: tonic::Streaming<pb::Standing>) {
         let mut updates = Some(first_stream);
@@ -177,6 +176,7 @@ impl Shared {
         }
     }
 
+    /// Reopens the gRPC stream on which the gateway sends its Ingestors' event counts and states (`pb::Standing`).
     async fn reopen_watch(&self) -> Result<tonic::Streaming<pb::Standing>, Status> {
         let mut client = self.client.clone();
         let response = tokio::time::timeout(CALL_TIMEOUT, client.watch(pb::WatchRequest {})).await;
@@ -184,9 +184,9 @@ impl Shared {
         Ok(response.into_inner())
     }
 
-    /// Stores the event counts and states of Ingestors that the gateway sends, and returns why the stream ended. After
-    /// a reconnect, `snapshot` is an empty table. It collects the first complete update and then replaces the old
-    /// table.
+    /// Stores the gateway's updates (`pb::Standing`) of its Ingestors' event counts and states, and returns why the
+    /// stream ended. `new_table` is given only after a reconnect: it collects the first complete update, and then
+    /// replaces the old table.
     async fn receive_states(
         &self,
         mut updates: tonic::Streaming<pb::Standing>,
@@ -300,6 +300,7 @@ impl IngestorStates for Remote {
         self.shared.gateway.clone()
     }
 
+    /// Returns the event counts (accepted, waiting, and by outcome) of all Ingestors, as the gateway last sent them.
     fn tallies(&self) -> Vec<(IngestorUid, Tally)> {
         let states = self.shared.states.lock();
         let all = states.tallies.iter();
@@ -320,8 +321,8 @@ impl IngestorStates for Remote {
         facts.into_iter().collect()
     }
 
-    /// Returns the changes of Ingestors' event counts and states since the cursor `since`. One change log covers both,
-    /// so both parts of the next cursor (`heard`) are equal.
+    /// Returns which Ingestors' event counts (`tallies`) and states (`facts`) changed since the cursor `since`. One
+    /// change log covers both, so both parts of the next cursor (`heard`) are equal.
     fn news(&self, since: NewsCursor) -> News {
         let mut states = self.shared.states.lock();
         let (cursor, changed) = states.changes.since(since.tallies);
@@ -364,6 +365,7 @@ impl IngestorStates for Remote {
 }
 
 impl Intake for Remote {
+    /// Sends events from a source inside the cluster to the gateway's journal. Oversized ones are dropped and counted.
     fn append_all(&self, mut batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
         let mut client = self.shared.client.clone();
         async move {
@@ -386,6 +388,7 @@ impl Intake for Remote {
         .boxed()
     }
 
+    /// Tells the remote gateway how many Observations the cluster has, and their limit, for its admin page.
     fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()> {
         let mut client = self.shared.client.clone();
         let StoredObservations { count, limit } = stored;
@@ -397,6 +400,7 @@ impl Intake for Remote {
         .boxed()
     }
 
+    /// Asks the remote gateway to send Observations to a Destination, and returns the receiver's HTTP answer.
     fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
         let mut client = self.shared.client.clone();
         async move {

@@ -78,6 +78,7 @@ pub fn parse_epoch(number: u64) -> Result<Epoch, Malformed> {
     Ok(Epoch(number))
 }
 
+/// Parses an event's position in the journal. `Malformed` names the rule that a too large number breaks.
 fn parse_position(number: u64) -> Result<Position, Malformed> {
     if number > MOST {
         return Err(Malformed("a position is below 2^52"));
@@ -137,6 +138,7 @@ pub fn parse_fenced(fenced: pb::Fenced) -> Result<Fenced, Malformed> {
     })
 }
 
+/// Encodes a fencing error as protobuf: the bucket (shard), and the epoch and identity of the core that owns it.
 #[must_use]
 pub fn from_fenced(fenced: &Fenced) -> pb::Fenced {
     pb::Fenced {
@@ -162,6 +164,7 @@ pub fn parse_after(after: Option<u64>) -> Result<Option<Position>, Malformed> {
     after.map(parse_position).transpose()
 }
 
+/// Parses the protobuf code (`pb::End`) of an event's outcome.
 fn parse_outcome(end: i32) -> Result<End, Malformed> {
     match pb::End::try_from(end) {
         Ok(pb::End::Filtered) => Ok(End::Filtered),
@@ -203,7 +206,8 @@ fn encode_items(items: &Items) -> pb::Counts {
     }
 }
 
-/// Parses the outcome of one event, with its dead letters.
+/// Parses an event's outcome from protobuf: its kind (`end`), the outcome counts of the items into which the event was
+/// split, and its dead letters.
 pub fn ended(ended: pb::Ended) -> Result<Ended, Malformed> {
     let parse_letter = |letter: pb::Letter| Letter {
         index: letter.index,
@@ -219,8 +223,8 @@ pub fn ended(ended: pb::Ended) -> Result<Ended, Malformed> {
     })
 }
 
-/// Converts the outcome of an event into a message. If the event has too many dead letters for one message, their
-/// error texts are cut to equal lengths, but the reasons stay complete.
+/// Encodes an event's outcome as protobuf, with its kind (`end`) and its dead letters. Their error texts are cut to
+/// equal shares of one chunk, so that all fit. Their reasons stay complete.
 #[must_use]
 pub fn from_ended(ended: Ended) -> pb::Ended {
     let max_message = PIECE_BYTES / ended.letters.len().max(1);
@@ -245,8 +249,8 @@ fn truncated(mut text: String, max_bytes: usize) -> String {
 
 // === failures ===
 
-/// Converts the error of a core's request into a message. Returns `None` if the journal closes, because that ends
-/// the whole connection and not only the request.
+/// Encodes the error of a core's request as a protobuf failure reason (`Why`), with its text cut to one chunk. `None`:
+/// the journal is closing, which ends the whole connection and not only the request.
 #[must_use]
 pub fn from_error(error: SubscriptionError) -> Option<Why> {
     match error {
@@ -257,7 +261,7 @@ pub fn from_error(error: SubscriptionError) -> Option<Why> {
     }
 }
 
-/// Parses the reason that a gateway gives for a failed call.
+/// Parses the protobuf reason (`Why`) for which a gateway failed a request. A missing reason is malformed.
 pub fn parse_error(why: Option<Why>) -> Result<SubscriptionError, Malformed> {
     match why {
         Some(Why::Fenced(owner)) => Ok(parse_fenced(owner)?.into()),

@@ -1,5 +1,4 @@
-//! Gives cores access to a gateway's journal over the network: `proto/journal.proto` defines the calls between a
-//! [`Source`] and its cores.
+//! Gives cores access to a gateway's journal, a [`Source`], over the network. `proto/journal.proto` defines the calls.
 //!
 //! ```text
 //!  core                                            gateway
@@ -41,13 +40,11 @@ pub const MAX_RESPONSE_BYTES: usize = 2 * 1024 * 1024;
 /// Maximum size of a decision spec that a gateway sends, in bytes: above the 1.5 MiB that the API server stores.
 const MAX_SPEC: usize = 1792 * 1024;
 
-/// Size in bytes of the pieces into which large answers are split. The overhead of a message is small compared with
-/// it, and other answers need not wait long.
+/// Chunk size of large answers, in bytes: large beside a message's overhead, yet other answers needn't wait long.
 const PIECE_BYTES: usize = 256 * 1024;
 
-/// Maximum number of requests for events that one core has in progress at a gateway. This is enough to keep the
-/// connection busy, and it limits the memory: each answer holds 4 MiB of events, or 32 MiB if a single event is
-/// that large.
+/// Maximum number of one core's fetches in progress at a gateway. It keeps the connection busy, and limits memory: each
+/// answer holds 4 MiB of events, or 32 MiB if a single event is that large.
 const MAX_FETCHES: usize = 8;
 
 /// Maximum number of requests that one core has in progress at a gateway. A core works on about a hundred Ingestors

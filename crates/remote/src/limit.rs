@@ -9,8 +9,7 @@ pub trait SourceLimit: Send + Sync + fmt::Debug + 'static {
     /// Checks whether the gateway accepts more events from an Ingestor's source now.
     ///
     /// # Errors
-    /// The gateway accepts no more events from this source now. The text says why, for the Ingestor's status, and
-    /// the source tries again.
+    /// The limit is reached. The text says why, for the Ingestor's status, and the source tries again.
     fn check(&self, ingestor: &IngestorUid) -> Result<(), String>;
 
     /// Counts stored events of an Ingestor towards the rate limit for events from inside the cluster.

@@ -37,8 +37,7 @@ pub const LOOKUP_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the lookup of a gateway's name may take before it counts as failed.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// How long to wait before trying again to reach a gateway. It is short because the gRPC channel to the gateway
-/// waits between its own attempts to connect, too, up to a second.
+/// Wait before trying a gateway again. It is short because the gRPC channel has its own backoff, of up to a second.
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 /// Maximum number of reports about reachable or lost journals that wait until the core handles them.
@@ -113,8 +112,7 @@ pub fn follow(
     receiver
 }
 
-/// Connection to a gateway, if there is one. Cancelling `removed` ends the attempts to connect, because the address is
-/// no longer a gateway's.
+/// Connection to a gateway, if any. Cancelling `removed` ends the attempts to connect to an address that is gone.
 struct Gateway {
     removed: CancellationToken,
     client: Option<Arc<Remote>>,
@@ -156,7 +154,8 @@ impl Resolver {
         }
     }
 
-    /// Looks up all entries of `--gateways`, connects to new addresses, and reports the journals of removed ones.
+    /// Resolves all entries of `--gateways` and connects to new addresses. Tells the core to stop reading journals at
+    /// addresses that are gone, and to switch from an unreachable address of a journal to a reachable one.
     async fn resolve_addresses(&mut self) {
         let network = &self.network;
         let lookups = self.entries.iter().map(|entry| async move {
@@ -191,14 +190,8 @@ impl Resolver {
         for address in diff.added {
             info!(%address, "a gateway's address appeared");
             let removed = CancellationToken::new();
-            let source = None;
-            self.gateways.insert(
-                address,
-                Gateway {
-                    removed,
-                    client: source,
-                },
-            );
+            let client = None;
+            self.gateways.insert(address, Gateway { removed, client });
             self.start_connecting(address);
         }
         let gateways = &self.gateways;
@@ -241,8 +234,8 @@ impl Resolver {
         self.connection_events.push(next_event.boxed());
     }
 
-    /// Reacts to a connection event at a gateway's address. Reports a newly connected journal to the core, or connects
-    /// again if the gateway has restarted with another journal.
+    /// Reacts to a connection event at a gateway's address. Tells the core to read a newly connected journal (`log` is
+    /// its id), or connects again if the gateway has restarted with another journal.
     async fn handle_event(&mut self, address: SocketAddr, event: ConnectionEvent) {
         let Some(gateway) = self.gateways.get_mut(&address) else {
             return;

@@ -1,8 +1,7 @@
 //! Serves a gateway's journal to the cores of the fleet.
 //!
-//! Whatever a core sends, the gateway holds no more for it than one decoded message, `MAX_CALLS` calls,
-//! the records of `MAX_FETCHES` fetches, and the few messages that wait to be sent. A core that takes
-//! nothing for half a minute is disconnected.
+//! For each core, the gateway holds at most one decoded message, `MAX_CALLS` calls, the records of `MAX_FETCHES`
+//! fetches, and a few unsent messages. A core that takes nothing for half a minute is disconnected.
 
 mod append;
 mod outbox;
@@ -59,8 +58,8 @@ struct Shared {
     tasks: Tasks,
 }
 
-/// Creates the gRPC service through which cores read a gateway's journal. `map` tells which core owns which bucket,
-/// and the work for cores runs in `tasks`.
+/// Creates the gRPC service through which cores read a gateway's `journal`, with no rate limit on the events that cores
+/// append from sources inside the cluster. The work for cores runs in `tasks`.
 ///
 /// # Errors
 /// The metrics are registered already.
@@ -73,8 +72,8 @@ pub fn service(
     service_within(Arc::new(Unlimited), source, map, registry, tasks)
 }
 
-/// Creates the gRPC service through which cores read a gateway's journal, and store events from inside the cluster
-/// in it, such as changes of Kubernetes objects. `limit` decides how many of these events the gateway accepts.
+/// Creates the gRPC service through which cores read a gateway's `journal`, and append events from sources inside the
+/// cluster, such as changes of Kubernetes objects. The gateway accepts these only within `source_limit`.
 ///
 /// # Errors
 /// The metrics are registered already.
@@ -169,7 +168,7 @@ impl pb::journal_server::Journal for Served {
         Ok(Response::new(messages))
     }
 
-    /// Returns the text of the decision spec by which an Ingestor's new events are processed.
+    /// Handles the gRPC request for the text of an Ingestor's current decision spec (its mapping and filters).
     async fn in_force(
         &self,
         request: Request<pb::InForceRequest>,
@@ -241,8 +240,7 @@ impl pb::journal_server::Journal for Served {
 }
 
 impl Shared {
-    /// Checks that the Pod in a core's claimed identity (`pod#incarnation`) is the Pod in its TLS certificate, if that
-    /// names one.
+    /// Checks that the Pod in a core's identity (`pod#incarnation`) is the one that its TLS certificate names, if any.
     fn check_holder(&self, peer: &PeerIdentity, holder: &Holder) -> Result<(), Status> {
         let pod = holder.0.split('#').next().unwrap_or_default();
         match &peer.pod {

@@ -1,5 +1,4 @@
-//! Cuts large answers and requests between cores and gateways into several messages: events with their bodies,
-//! outcomes of events, and UIDs of Ingestors.
+//! Splits large answers and requests into several messages: events with their bodies, outcomes, and Ingestor UIDs.
 
 use prost::Message as _;
 
@@ -7,8 +6,8 @@ use super::{PIECE_BYTES, codec, pb};
 use base::IngestorUid;
 use journal::{Ended, Fetched};
 
-/// Splits the answer to a fetch into messages. A large body continues in `Part` messages. The final message has `last`
-/// set, and its `end` says whether the Ingestor's queue has no more events.
+/// Splits the response to the fetch request with the id `call` into gateway messages (`pb::tell::What`). A large body
+/// continues in `Part` chunks. The final message has `last` set, and its `end` says that the queue has no more events.
 pub(super) fn split_records(call: u64, fetched: Fetched) -> Vec<pb::tell::What> {
     let mut messages = Vec::new();
     let (mut batch, mut size) = (Vec::new(), 0);
@@ -43,6 +42,8 @@ pub(super) fn split_records(call: u64, fetched: Fetched) -> Vec<pb::tell::What> 
     messages
 }
 
+/// Wraps fetched events in a message for the request id `call`. The caller later marks the response's final message
+/// (`last`), and sets there whether the queue is exhausted (`end`).
 const fn records_message(call: u64, records: Vec<pb::Record>) -> pb::tell::What {
     pb::tell::What::Records(pb::Records {
         call,

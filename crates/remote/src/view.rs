@@ -44,8 +44,9 @@ impl MapView for NoMap {
     }
 }
 
-/// Returns a refusal for the core `holder` if the `ShardMap` assigns the bucket to another core. An epoch is a version
-/// of the map, so a map older than `epoch` is outdated and refuses nothing.
+/// Returns a refusal if the `ShardMap` assigns the bucket to another core than the `claimant`. An epoch is the version
+/// of the map that gave a core its bucket, and `owner.version` is that of the gateway's own map. If that is older than
+/// `claimed_epoch`, it is outdated and refuses nothing.
 #[must_use]
 pub fn fenced_by_shard_map(
     owner: Option<BucketOwner>,

@@ -22,7 +22,6 @@ struct State {
 }
 
 impl ManualClock {
-    /// Creates a clock whose wall time is `wall`.
     #[must_use]
     #[expect(
         clippy::disallowed_methods,
@@ -58,8 +57,7 @@ impl Clock for ManualClock {
     }
 }
 
-/// A clock that follows tokio's. With tokio's time paused, it jumps to the next timer, so that a test of hours runs
-/// in milliseconds and always in the same way.
+/// A clock that follows tokio's. Paused, it jumps to the next timer, so a test of hours is instant and deterministic.
 #[derive(Clone, Copy, Debug)]
 pub struct RuntimeClock {
     wall: Millis,

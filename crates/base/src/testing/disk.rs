@@ -1,10 +1,9 @@
 //! Simulates a disk in memory. It knows which data was synced, so that a simulated power cut can lose the rest.
 //!
-//! A crash loses any subset of the unsynced writes, sector by sector, and any subset of the
-//! unsynced creations, renamings and removals: a file that was made and removed again may be back,
-//! with what was synced in it. A failed sync drops what it should have made durable, as Linux does:
-//! the pages are clean afterwards, the next sync succeeds, and what it says is not true of them. A
-//! failed sync of the directory may have made durable what was done first.
+//! A crash loses any subset of the unsynced sectors, creations, renames and removals: a removed file may be back, with
+//! what was synced in it. A failed sync drops what it should have made durable, as Linux does: the pages are clean
+//! afterwards, and the next sync succeeds without them. A failed directory sync may have made the first changes
+//! durable.
 
 use std::{collections::BTreeMap, io, sync::Arc};
 
@@ -137,8 +136,7 @@ impl PendingWrite {
 }
 
 impl SimDisk {
-    /// Creates an empty simulated disk. `seed` determines its random choices: which operations fail, and which
-    /// unsynced data survives a power cut.
+    /// Creates an empty disk. `seed` determines which operations fail, and which unsynced data survives a power cut.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let sim = SimState {

@@ -1,5 +1,4 @@
-//! Makes pseudo-random choices for tests. The same seed gives the same choices on every machine and in every
-//! version (splitmix64).
+//! Makes pseudo-random choices for tests (splitmix64). A seed gives the same choices on every machine and version.
 
 use std::sync::Arc;
 

@@ -150,8 +150,7 @@ pub(super) async fn an_epoch_rises_while_commits_are_in_flight(subject: Subject<
     let core = bench.subscribe().await;
     let buckets = [Bucket::of(&a), Bucket::of(&b)];
     let first = core.epoch(buckets[0]).unwrap().0;
-    // All calls are started one after the other and none waits for another, so that claims and
-    // commits lie mixed in the same group commits.
+    // No call waits for another, so that claims and commits are mixed in the same group commits.
     let mut calls = Vec::new();
     for step in 0..20 {
         let epoch = first + 1 + step;
@@ -211,8 +210,7 @@ pub(super) async fn one_bucket_is_fenced_and_the_others_flow(subject: Subject<'_
     for ingestor in [&a, &b] {
         bench.assert_counts(ingestor, |tally| (tally.observed, tally.backlog), (1, 0));
     }
-    // A claim below the stored epoch, or equal to it under another holder, is refused
-    // and changes nothing.
+    // A claim below the stored epoch, or equal to it under another holder, is refused and changes nothing.
     for epoch in [5, 6, 7] {
         let refused = core.claim(vec![claim(of_a, epoch)]).await;
         assert_eq!(refused, Ok(vec![fenced_by(of_a, 7, "core-1#1")]), "{epoch}");
@@ -261,8 +259,7 @@ pub(super) async fn another_claims_after_a_crash(subject: Subject<'_>) {
     claim_all(&*paused, vec![claim(bucket, 2)]).await;
     let records = fetch_all(paused.as_ref(), &a).await;
     assert_eq!(bodies(&records), ["a4", "a5", "a6", "a7", "a8", "a9"]);
-    // `paused` stops here with the records it fetched; a third core takes over and
-    // does the same work.
+    // `paused` stops here with the records it fetched; a third core takes over and does the same work.
     let third = bench.open("core-2#1").await;
     claim_all(&*third, vec![claim(bucket, 3)]).await;
     assert_ready(&*third, &a).await;

@@ -12,7 +12,7 @@ use crate::{Ended, SubscriptionError};
 use base::{Epoch, Millis};
 
 impl State {
-    /// Adds events that have become durable to their Ingestors' queues.
+    /// Adds newly durable events to their Ingestors' queues, and enforces the limits on idempotency keys.
     pub(super) fn apply_events(&mut self, entries: &[(EntryLocation, StagedEntry)]) {
         for (location, entry) in entries {
             let Effect::Event(record) = &entry.effect else {
@@ -62,14 +62,16 @@ impl State {
         }
     }
 
-    /// Caches the events that were just written, because a core will soon fetch them.
+    /// Caches a just-written batch of events (`None`: the commit had none), because a core will soon fetch it. If that
+    /// evicts an older batch, its buffer is kept for the next group commit.
     pub(super) fn cache_events(&mut self, chunk: Option<CachedBatch>) {
         if let Some(buffer) = chunk.and_then(|chunk| self.cache.push(chunk)) {
             self.spare_buffer = buffer;
         }
     }
 
-    /// Applies a batch of durable control entries (all kinds but events) to the index, and answers their callers.
+    /// Applies durable control entries (all kinds but events) to the index, and answers their callers. Outcomes count
+    /// only if their core's epoch is still current. A new dead letter starts as not replayed (`false`).
     pub(super) fn apply_control(&mut self, engine: &Engine, mut batch: StagedBatch, now: Millis) {
         for (location, entry) in batch.take_entries() {
             match entry.effect {
@@ -149,8 +151,7 @@ impl State {
         Ok(result?)
     }
 
-    /// Records an event's outcome in the index and sends it to waiting callers. Returns false if the event had an
-    /// outcome already.
+    /// Records an event's outcome in the index and sends it to waiting callers. Returns false if it had one already.
     fn apply_outcome(&mut self, ingestor: u32, outcome: Ended) -> bool {
         let summary = OutcomeSummary {
             position: outcome.position.0,
@@ -176,7 +177,7 @@ impl State {
         }
     }
 
-    /// Updates the location of an entry in the index, after trimming has copied it out of an old segment.
+    /// Updates an entry's location in the index, after compaction has copied the entry out of an old segment.
     fn apply_move(&mut self, kind: MovedEntry, from: EntryLocation, to: EntryLocation) {
         match kind {
             MovedEntry::Record { ingestor, position } => {

@@ -1,5 +1,4 @@
-//! Appends the events of a source inside the cluster to the journal. They are added one after the other to keep
-//! their order, and waited for together.
+//! Appends the events of a source inside the cluster. They are staged one by one, in order, and awaited together.
 
 use std::sync::Arc;
 
@@ -17,8 +16,7 @@ use crate::{
 };
 use base::{Bucket, Event, Origin, PayloadDigest, SpecDigest};
 
-/// Stores a batch of events from a source inside the cluster, and waits until they are durable, for
-/// [`Intake::append_all`](crate::port::Intake::append_all).
+/// Stores a batch of events from a source inside the cluster, and waits until they are durable.
 pub(super) async fn append(engine: &Engine, batch: Batch) -> Result<BatchCounts, NotTaken> {
     let mut commits = Vec::new();
     let counts = stage_events(engine, batch, &mut commits).await;
@@ -46,7 +44,7 @@ async fn stage_events(
     for source_event in events {
         let event = to_event(&batch, spec_in_force(engine, &batch)?, source_event);
         let limit = engine.options.record_bytes;
-        // The flag `force` (`true`) matters only for replays of dead letters.
+        // `true` is `may_replay_again`, which matters only for replays of dead letters.
         let encoded = match EncodedEvent::new(&event, headers_of(&event), true, limit) {
             Err(AppendError::TooLarge { .. }) => {
                 counts.too_large += 1;
@@ -83,7 +81,8 @@ fn check_owner(engine: &Engine, batch: &Batch) -> Result<(), NotTaken> {
     Ok(index.check_claim(&batch.holder, batch.epoch, bucket)?)
 }
 
-/// Returns the decision spec for the Ingestor's new events. Fails unless the batch comes from the bucket's owner.
+/// Returns the digest of the Ingestor's current decision spec (its mapping and filters), by which the batch's events
+/// will be processed. Fails unless the batch comes from the core that owns the Ingestor's bucket.
 fn spec_in_force(engine: &Engine, batch: &Batch) -> Result<SpecDigest, NotTaken> {
     check_owner(engine, batch)?;
     let state = engine.state();
@@ -91,6 +90,8 @@ fn spec_in_force(engine: &Engine, batch: &Batch) -> Result<SpecDigest, NotTaken>
     spec.map(|spec| spec.digest).ok_or(NotTaken::NoSpec)
 }
 
+/// Builds a journal event from an event of a source inside the cluster. Its origin is `Request`, which stands for every
+/// event that is no replay of a dead letter. `key` is its idempotency key.
 fn to_event(batch: &Batch, spec: SpecDigest, source_event: Sourced) -> Event {
     Event {
         ingestor: batch.ingestor.clone(),

@@ -31,9 +31,8 @@ impl Cache {
         }
     }
 
-    /// Adds a batch of events to the cache, and drops the oldest batches if the cache is too large. Returns the emptied
-    /// buffer of a dropped batch if no reader shares it. The next group commit reuses that buffer, which avoids page
-    /// faults.
+    /// Caches a batch of events, and evicts the oldest ones if the cache is too large. Returns the emptied buffer of an
+    /// evicted batch if no reader shares it. The next group commit reuses that buffer, which avoids page faults.
     pub(super) fn push(&mut self, batch: CachedBatch) -> Option<Vec<u8>> {
         self.used_bytes += batch.bytes.len();
         self.batches.push_back(batch);

@@ -1,7 +1,6 @@
 //! Keeps the subscriptions of cores with the buckets that each has claimed, and moves buckets between them.
 //!
-//! The epochs that the log has stored (`index::epochs`) decide. This is the memory beside them: who
-//! is served now. A subscriber holds a bucket only under the stored epoch.
+//! The stored epochs (`index::epochs`) decide who may hold a bucket. This module only tracks who is served now.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -43,8 +42,7 @@ impl Subscriber {
     }
 }
 
-/// All subscriptions, by number. Each connects a core to the journal. `by_bucket` lists which of them hold each
-/// bucket: one, or several of the same core if it has connected again.
+/// All subscriptions, by id. `by_bucket` has each bucket's holder: several, if the same core has reconnected.
 #[derive(Debug, Default)]
 pub(super) struct Subscribers {
     pub(super) by_id: BTreeMap<u64, Subscriber>,
@@ -200,8 +198,7 @@ struct PendingClaims {
     replies: Vec<oneshot::Receiver<Result<Vec<Fenced>, SubscriptionError>>>,
 }
 
-/// Claims buckets for a subscription, waits until the claims are durable, and returns the refused ones. Implements
-/// [`Subscription::claim`](crate::Subscription::claim).
+/// Claims buckets for a subscription, waits until the claims are durable, and returns the refused ones.
 pub(super) async fn claim(
     engine: &Engine,
     subscriber_id: u64,

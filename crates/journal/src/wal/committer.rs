@@ -28,8 +28,7 @@ const LARGE_COMMIT_EVENTS: usize = 32;
 /// cores handles about twenty requests, so if none comes, more are unlikely to be on their way.
 const PAUSE: Duration = Duration::from_micros(400);
 
-/// Maximum number of times in a row that a group commit waits `PAUSE` for more events: 2 ms in all. That is no
-/// longer than a commit of several hundred events takes to be written.
+/// Maximum number of `PAUSE`s in a row: 2 ms in all, no longer than writing a commit of several hundred events takes.
 const MAX_PAUSES: u32 = 5;
 
 /// Writes the journal until it closes. A panic closes the journal too and cancels `panicked`.
@@ -60,8 +59,7 @@ impl Drop for FailOnPanic {
     }
 }
 
-/// Waits until a closing journal has written its staged entries. Without a `committer` thread, the calling thread
-/// writes them.
+/// Waits until a closing journal has written its staged entries. Without a `committer`, this thread writes them.
 pub(super) fn finish(engine: &Engine, committer: Option<JoinHandle<()>>) {
     match committer {
         // The committer has logged its panic itself, if it had one.
@@ -124,8 +122,7 @@ fn wait_for_more_events<'a>(
 }
 
 impl Engine {
-    /// Closes the journal after the thread that writes it has panicked. Everything that waits to be written fails,
-    /// and nothing more is accepted.
+    /// Closes the journal after its writer thread has panicked. All staged entries fail, and no more are accepted.
     fn close_after_panic(&self) {
         error!("the journal's committer panicked: the journal is closed");
         let failure = panic_failure();

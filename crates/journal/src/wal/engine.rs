@@ -7,8 +7,7 @@
 //!  commit ─┘
 //! ```
 //!
-//! Nothing here is async or depends on a thread: [`Engine::cycle`] does one group
-//! commit, whoever calls it.
+//! Nothing here is async or depends on a thread: [`Engine::commit_round`] does one group commit, whoever calls it.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -93,7 +92,7 @@ pub(super) struct ActiveSegment {
     pub(super) len: u64,
 }
 
-/// Next step after [`Engine::cycle`].
+/// Next step after [`Engine::commit_round`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NextStep {
     /// More data waits to be written.
@@ -108,6 +107,7 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Engine {
+    /// Creates the journal's runtime state from what recovery has read, and starts a new segment to write to.
     pub(super) fn new(
         disk: Arc<dyn Disk>,
         options: Options,
@@ -127,6 +127,7 @@ impl Engine {
                 next_segment: recovered.next_segment,
                 trim: None,
                 trim_failed_at: None,
+                // Recovery may have removed files without syncing the directory.
                 removal_unsynced: true,
                 last_probe_at: None,
                 last_expiry_at: now,
@@ -213,8 +214,8 @@ impl Engine {
         state.write_failure = Some(failure.clone());
     }
 
-    /// Writes a group commit, in a new segment if the current one is full. `copies` has the live entries that trimming
-    /// copied from old segments. Entries for which there is no room fail.
+    /// Writes a group commit, in a new segment if the current one is full. `copies` has the still-needed entries that
+    /// compaction moves out of old segments. Entries for which there is no room fail.
     fn commit(
         &self,
         writer: &mut WriterState,
@@ -222,6 +223,7 @@ impl Engine {
         mut copies: StagedCommit,
         now: Millis,
     ) {
+        // A commit has up to three batches (copies, control entries, events), or two once its events have failed.
         let needed_bytes = to_u64(copies.len() + staged.len() + 3 * BATCH_HEADER_LEN);
         let has_room = |writer: &WriterState, bytes: u64, limit: u64| {
             let active = writer.active.as_ref();
@@ -256,8 +258,9 @@ impl Engine {
         self.write_and_apply(writer, active, staged, copies, now);
     }
 
-    /// Writes up to three batches: copies of live entries from old segments, control entries (all kinds but events),
-    /// and new events. Then syncs once, and applies the entries to the index.
+    /// Writes up to three batches, syncs once, and applies their entries to the index. The batches are compaction's
+    /// copies of old entries (all in `copies.control`), control entries (outcomes, claims, specs), and new events.
+    /// After a disk error the segment is closed, and the whole commit fails.
     fn write_and_apply(
         &self,
         writer: &mut WriterState,
@@ -308,8 +311,7 @@ impl Engine {
                 self.close_segment(writer, &active, durable_len, write_offset);
                 writer.trim = None;
                 self.refuse_appends(&failure);
-                // The next segment's header records where this one ends, which discards the failed write. That must
-                // happen before any caller gets the error.
+                // Before any caller gets the error, a new segment's header must cut off the failed write.
                 if writer.active.is_none() {
                     self.probe_disk(writer, now);
                 }
@@ -365,8 +367,8 @@ impl Engine {
         writer.active = None;
     }
 
-    /// Applies durable entries to the index in several steps, and releases the lock between them, so that new
-    /// events don't wait long. The callers are answered after the last step.
+    /// Applies a durable commit to the index: compaction's `copies`, the control entries (outcomes, claims, specs), and
+    /// then the events. The lock is released in between, so that appends don't wait long. Appends are answered last.
     fn apply_in_steps(&self, staged: &mut StagedCommit, copies: StagedCommit, now: Millis) {
         const PIECE: usize = 64;
         self.state().apply_copies(copies);
@@ -420,6 +422,7 @@ impl RecentEvents {
         self.0.push_back((position, ingestor));
     }
 
+    /// Returns the id of the Ingestor of the event at the journal position `position`, if the event is recent.
     pub(super) fn get(&self, position: u64) -> Option<u32> {
         let index = self
             .0

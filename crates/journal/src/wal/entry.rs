@@ -1,8 +1,6 @@
-//! Encodes and decodes the content of the journal's entries: little-endian fields, with the length before each
-//! string and list.
+//! Encodes and decodes the journal's entries: little-endian fields, with the length before each string and list.
 //!
-//! Reading is total: any bytes give a value or `None`, and no more memory is
-//! allocated than they have.
+//! Reading is total: any bytes give a value or `None`, and no more memory is allocated than they have.
 
 mod event;
 mod fields;
@@ -30,6 +28,7 @@ fn put_letter_id(out: &mut Vec<u8>, id: LetterId) {
     put_u32(out, id.index);
 }
 
+/// Decodes a dead letter's id: the journal's id, the event's position, and the failed item's index in the event.
 fn read_letter_id(fields: &mut FieldReader<'_>) -> Option<LetterId> {
     let log = LogId(fields.u32()?);
     let position = Position(fields.u64()?);
@@ -64,7 +63,7 @@ pub(super) fn outcome_from_code(code: u8) -> Option<End> {
     OUTCOMES_BY_CODE.get(usize::from(code)).copied()
 }
 
-/// Returns the item counts of an event with only one item: 1 for `outcome`, and 0 for the others.
+/// Returns the per-outcome counts of an event that wasn't split into several items: 1 for `outcome`, 0 otherwise.
 pub(super) fn single_item_counts(outcome: End) -> Items {
     let mut items = Items::default();
     match outcome {
@@ -93,7 +92,7 @@ fn put_outcome(out: &mut Vec<u8>, outcome: End, items: &Items) {
     }
 }
 
-/// Decodes an event's outcome with its item counts.
+/// Decodes an event's outcome, and how many of its items (the parts into which it was split) had each outcome.
 fn read_outcome(fields: &mut FieldReader<'_>) -> Option<(End, Items)> {
     let code = fields.u8()?;
     let outcome = outcome_from_code(code & !SINGLE_ITEM_FLAG)?;
@@ -191,8 +190,7 @@ pub(super) fn read_claim(payload: &[u8]) -> Option<(Holder, Epoch, Vec<u16>)> {
 
 // === Tallies ===
 
-/// Event counts of an Ingestor, its current settings (decision spec), and whether it was deleted. Each segment
-/// begins with a snapshot of this for all Ingestors.
+/// An Ingestor's event counts, decision spec and deletion mark. Each segment begins with these for all Ingestors.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct IngestorSnapshot<'a> {
     pub(super) ingestor: &'a str,

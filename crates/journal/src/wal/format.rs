@@ -6,14 +6,12 @@
 //!  entry   = header(24) payload       header: length, kind, position, checksum of the payload
 //! ```
 //!
-//! Every header has a checksum of its own. It begins with the log's salt, which never leaves
-//! the disk, so that nobody can send a body that looks like a header to a reader that
-//! searches for the next one.
+//! Every header has its own checksum, seeded with the log's salt. The salt never leaves the disk, so that nobody can
+//! send a body that looks like a header to a reader that searches for the next one.
 //!
-//! The segment's header names the format. A format gets a new number when an older build would take
-//! something in it for damage: a new kind of entry, or another layout. Every format keeps the first
-//! eight bytes, the length of the segment's header and its checksum, by which an older build learns
-//! that it can't read the rest.
+//! The segment's header names the format. The number rises when an older build would take something for damage: a new
+//! kind of entry, or another layout. Every format keeps the first eight bytes, the length of the segment's header and
+//! its checksum, by which an older build learns that it can't read the rest.
 
 use base::LogId;
 
@@ -184,8 +182,7 @@ impl SegmentHeader {
         out
     }
 
-    /// Returns the format version that a segment's header names, also one that this build can't read. `None` if the
-    /// header is damaged or not that of a journal.
+    /// Returns the format version in a segment's header, even an unknown one. `None`: the header is damaged or foreign.
     pub(super) fn format(bytes: &[u8]) -> Option<u8> {
         // The magic number is `ZENWAL`, a zero byte, and the format version.
         let [z, e, n, w, a, l, zero, format] = array_at(bytes, 0)?;

@@ -1,5 +1,4 @@
-//! Keeps an index of the journal's content in memory. The index follows from the journal's entries alone: new
-//! entries, and those that are read at start, are applied by the same functions.
+//! Keeps the journal's index in memory. It follows from the entries alone: recovery applies them as new ones are.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -138,6 +137,7 @@ pub(super) struct Index {
 }
 
 impl Index {
+    /// Creates the empty in-memory index of the journal `log`, with its limits for idempotency keys and dead letters.
     pub(super) fn new(log: LogId, options: &Options) -> Self {
         Self {
             log,
@@ -235,7 +235,7 @@ impl Index {
     /// Adds a durable event to its Ingestor's queue, counts it, and remembers its idempotency key.
     pub(super) fn add_record(&mut self, record: &NewRecord) {
         if let Some(slot) = self.queued_event(record.ingestor, record.position) {
-            // The event is queued already: this entry is a copy that trimming made, and the original still exists.
+            // The event is queued already: this entry is a copy that compaction made, and the original still exists.
             self.relocate_record(record.ingestor, record.position, &slot, record.location);
             return;
         }
@@ -281,7 +281,7 @@ impl Index {
         }
     }
 
-    /// Records that the unfinished event `slot` was copied to `location`.
+    /// Records that compaction has copied the `queued` event to `location`. Its idempotency key moves with it.
     fn relocate_record(
         &mut self,
         ingestor_id: u32,
@@ -299,8 +299,8 @@ impl Index {
         }
     }
 
-    /// Removes a processed event from its queue, and counts its outcome. Returns false and changes nothing if the event
-    /// isn't queued.
+    /// Removes a processed event from its queue, counts its outcome, and stores that with the event's idempotency key.
+    /// Returns false and changes nothing if the event isn't queued.
     pub(super) fn finish_record(&mut self, ingestor_id: u32, outcome: &OutcomeSummary) -> bool {
         let Some(slot) = self.remove_from_queue(ingestor_id, outcome.position) else {
             return false;
@@ -312,9 +312,10 @@ impl Index {
         true
     }
 
-    /// Applies an event's outcome while the journal is read at start. The outcome is counted even if trimming has
-    /// removed the event itself. Nothing is counted twice, because a journal holds only one outcome of each event.
+    /// Applies an event's outcome during recovery, to the counts and to the event's idempotency key. A journal holds
+    /// only one outcome of each event, so nothing is counted twice.
     pub(super) fn recover_outcome(&mut self, ingestor_id: u32, outcome: &OutcomeSummary) {
+        // An event that is no longer queued, because compaction has removed it, is counted all the same.
         if !self.finish_record(ingestor_id, outcome) {
             if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
                 count_outcome(&mut ingestor.tally, outcome.end, &outcome.items);
@@ -323,8 +324,8 @@ impl Index {
         }
     }
 
-    /// Stores an event's outcome with its idempotency key, if it has one. From then on the key counts as a live entry
-    /// of its own, because the event no longer does.
+    /// Stores an event's outcome with its idempotency key, if it has one. The finished event no longer keeps its
+    /// segment from being removed, so the key is now counted as live (still needed) data in that segment.
     fn set_key_outcome(&mut self, position: u64, outcome: End, items: Items) {
         if self.keys.is_unfinished(position)
             && let Some(key) = self.keys.set_outcome(position, outcome, items)
@@ -342,7 +343,7 @@ impl Index {
         if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
             ingestor.tally.damaged += 1;
         }
-        // If the key stayed, repeated deliveries would be answered with a record that is lost.
+        // Forget its idempotency key. Otherwise a redelivery would be dropped as a duplicate of the lost event.
         self.forget_key(position);
     }
 
@@ -363,11 +364,11 @@ impl Index {
 
     // === Keys ===
 
-    /// Remembers an idempotency key, dropping an expired one with the same hash. A key counts as a live entry of its
-    /// own only once its event has an outcome.
+    /// Remembers an idempotency key, and drops an expired one with the same hash. The key counts towards its segment's
+    /// live (still needed) bytes only once its event has an outcome; until then the event itself counts.
     pub(super) fn add_key(&mut self, key: &NewKey) {
         if let Some(existing) = self.keys.by_position(key.position).copied() {
-            // The key is known already: this entry is a copy that trimming made.
+            // The key is known already: this entry is a copy that compaction made.
             if existing.has_outcome() {
                 self.remove_live(existing.location.segment, existing.disk_bytes);
                 self.add_live(key.location.segment, existing.disk_bytes);
@@ -400,8 +401,7 @@ impl Index {
         }
     }
 
-    /// Drops the oldest idempotency keys while this Ingestor or the whole journal has too many. Must not be called
-    /// during recovery until the keys are sorted.
+    /// Drops the oldest idempotency keys over the Ingestor's or the journal's limit. In recovery, sort the keys first.
     pub(super) fn evict_excess_keys(&mut self, ingestor_id: u32) {
         while let Some(evicted) = self.keys.pop_excess(ingestor_id, &self.tenants) {
             self.release_key_space(&evicted);

@@ -10,19 +10,15 @@ const GIB: u64 = 1024 * MIB;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// Size of a segment, which is a file of the journal, on disk. 64 MiB: at 30,000 events of 1 KiB a second, a
-    /// new segment is needed every two seconds, so rotation is rare, while two half-empty segments stay small
-    /// beside the total.
+    /// Size of a segment (a file of the journal). 64 MiB lasts two seconds at 30,000 events of 1 KiB a second, so
+    /// rotation is rare, while two half-empty segments stay small beside the total.
     pub segment_bytes: u64,
-    /// Maximum size of the whole journal on disk. An event that would exceed it is refused with
-    /// [`Full`](crate::AppendError::Full).
+    /// Maximum size of the journal on disk. An event beyond it is refused with [`Full`](crate::AppendError::Full).
     pub total_bytes: u64,
-    /// Maximum size of one Ingestor's unfinished events, in bytes. An event that would exceed it is refused with
-    /// [`ShareFull`](crate::AppendError::ShareFull). A quarter of the total, so that one paused Ingestor can't
-    /// close the others' endpoints.
+    /// Maximum bytes of one Ingestor's unfinished events, beyond which [`ShareFull`](crate::AppendError::ShareFull) is
+    /// returned. A quarter of the total, so that one paused Ingestor can't close the others' endpoints.
     pub share_bytes: u64,
-    /// Maximum size of an encoded event. 32 MiB: above the 25 MiB that an endpoint may take, so that headers and
-    /// encoding fit.
+    /// Maximum size of an encoded event. 32 MiB: the 25 MiB that an endpoint may take, plus headers and encoding.
     pub record_bytes: usize,
     /// Maximum number of idempotency keys that the journal remembers. Each takes about 110 bytes of memory.
     pub keys: usize,
@@ -64,14 +60,15 @@ pub enum Mutant {
     ReuseAfterFailedSync,
     /// If a new segment can't be begun, its header is left on disk.
     KeepHeaderAfterFailedSync,
-    /// At start, data that a crash may have left unsynced is only synced. After a failed sync, that isn't enough: the
-    /// data must be written again first.
+    /// At start, possibly unsynced data is only synced. After a failed sync, it must be written again first.
     TrustCleanPages,
     /// A segment is removed before the removal of the previous one is durable.
     UnorderedRemovals,
 }
 
 impl Default for Options {
+    /// Returns the default limits. `share_bytes` is one Ingestor's quota, `record_bytes` the largest event, `keys` a
+    /// number of idempotency keys, and `letter_bytes` and `letter_age` bound the dead letters.
     fn default() -> Self {
         Self {
             segment_bytes: 64 * MIB,
@@ -101,7 +98,8 @@ pub struct OptionsError {
 }
 
 impl Options {
-    /// Checks each option of the journal, and that the options fit together.
+    /// Checks the journal's limits, alone and against each other. `share_bytes` is one Ingestor's quota, `record_bytes`
+    /// the largest event, `keys` the number of idempotency keys, and `letter_bytes` the room for dead letters.
     ///
     /// # Errors
     /// An option has a value that isn't allowed. The error names the first such option and its rule.
@@ -140,9 +138,8 @@ impl Options {
         Ok(())
     }
 
-    /// Returns how many bytes of events one group commit takes; further events wait for the next one. It is half a
-    /// segment, so that a segment never grows much beyond its size, and at most 16 MiB, so that memory stays
-    /// bounded.
+    /// Returns how many bytes of events one group commit takes; further events wait. Half a segment keeps a segment
+    /// from growing much beyond its size, and the cap of 16 MiB bounds memory.
     pub(super) fn max_staged_bytes(&self) -> usize {
         usize::try_from((self.segment_bytes / 2).min(16 * MIB)).unwrap_or(usize::MAX)
     }
@@ -153,9 +150,8 @@ impl Options {
         self.segment_bytes - self.segment_bytes / 16
     }
 
-    /// Returns how many bytes of the journal may be taken by entries that are still needed. Beyond that, new events
-    /// are refused. An eighth of the space is left free, because needed entries must be copied out of an old file
-    /// before it can be removed.
+    /// Returns the limit for live (still needed) entries, beyond which new events are refused. An eighth of the space
+    /// stays free, because live entries must be copied out of an old file before it can be removed.
     pub(super) fn max_live_bytes(&self) -> u64 {
         self.total_bytes.saturating_sub(2 * self.segment_bytes) / 8 * 7
     }

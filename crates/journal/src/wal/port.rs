@@ -43,17 +43,19 @@ impl Log for Wal {
     }
 
     fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>> {
-        // The flag `force` (`true`) matters only for replays of dead letters.
+        // `true` is `may_replay_again`, which matters only for replays of dead letters.
         self.append_event(event, true).boxed()
     }
 
+    /// Appends `event` with these borrowed headers, which saves copying them. The event is encoded and added to the
+    /// next group commit at once; the returned future waits until it is durable.
     fn append_with(
         self: Arc<Self>,
         event: Event,
         headers: &[(&str, Cow<'_, str>)],
     ) -> BoxFuture<'static, Result<Appended, AppendError>> {
         let headers = headers.iter().map(|(name, value)| (*name, &**value));
-        // The flag `force` (`true`) matters only for replays of dead letters.
+        // `true` is `may_replay_again`, which matters only for replays of dead letters.
         let encoded = EncodedEvent::new(&event, headers, true, self.engine.options.record_bytes);
         let admitted = encoded.and_then(|encoded| {
             let admission = self.engine.admit(&encoded)?;
@@ -112,6 +114,7 @@ impl Log for Wal {
 }
 
 impl Endpoints for Wal {
+    /// Returns how many events of an Ingestor were accepted, wait, and had each outcome: zeros for an unknown one.
     fn tally(&self, ingestor: &IngestorUid) -> Tally {
         let state = self.engine.state();
         let ingestor_id = state.index.ingestor_id(ingestor);
@@ -127,8 +130,8 @@ impl Endpoints for Wal {
         self.engine.state().index.tallies_since(cursor)
     }
 
-    /// Returns how much of its storage quota an Ingestor uses. The quota is reported as full if the journal's remaining
-    /// space is reserved for other tenants.
+    /// Returns how much of its storage quota (share) an Ingestor uses, in bytes. If the journal's remaining space is
+    /// reserved for other tenants, the limit is lowered to the current usage, so that the quota shows as full.
     fn share(&self, ingestor: &IngestorUid) -> Share {
         let engine = &self.engine;
         let state = engine.state();
@@ -152,6 +155,7 @@ impl Intake for Wal {
 }
 
 impl Letters for Wal {
+    /// Lists at most `limit` dead letters with an id above `after`. The list is also empty if the runtime has stopped.
     fn letters(&self, after: Option<LetterId>, limit: usize) -> BoxFuture<'_, Vec<LetterSummary>> {
         let engine = Arc::clone(&self.engine);
         read::run_blocking(move || engine.list_dead_letters(after, limit))
@@ -166,6 +170,7 @@ impl Letters for Wal {
             .boxed()
     }
 
+    /// Returns the ids of an event's dead letters that were not replayed yet: none for an event of another journal.
     fn unsettled(&self, record: RecordId) -> Vec<LetterId> {
         if record.log != self.engine.log_id {
             return Vec::new();
@@ -176,12 +181,14 @@ impl Letters for Wal {
             .unreplayed_letters(record.position.0)
     }
 
+    /// Appends `event`, which retries a dead letter. `force` allows that even if the dead letter was replayed before.
     fn replay(&self, event: Event, force: bool) -> BoxFuture<'_, Result<RecordId, AppendError>> {
         async move {
             // A replay needs no idempotency key: the dead letter's `replayed` mark prevents a second replay.
             let event = Event { key: None, ..event };
             match self.append_event(event, force).await? {
                 Appended::Accepted(id) => Ok(id),
+                // This variant means a duplicate delivery, which can't occur without an idempotency key.
                 Appended::Replayed(earlier) => Ok(earlier.record),
             }
         }

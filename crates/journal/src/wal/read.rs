@@ -59,8 +59,7 @@ fn verify_entry(bytes: &Bytes, seed: CrcSeed) -> ReadResult {
     }
 }
 
-/// Reads journal entries, and returns one result for each source, in order. Entries that are close together on disk are
-/// read with one call.
+/// Reads journal entries, and returns a result for each source, in order. Neighbours on disk are read in one call.
 pub(super) fn read_all(sources: &[EntrySource], seed: CrcSeed) -> Vec<ReadResult> {
     let mut entries = Vec::with_capacity(sources.len());
     while let Some([source, following @ ..]) = sources.get(entries.len()..) {
@@ -76,8 +75,7 @@ pub(super) fn read_all(sources: &[EntrySource], seed: CrcSeed) -> Vec<ReadResult
     entries
 }
 
-/// Returns `first` and the following locations that one read can cover: in the same segment, with gaps of at most
-/// `MAX_GAP`, and within `READ_MAX` bytes in all.
+/// Returns `first` and the next locations in its segment that one read covers, within `MAX_GAP` and `READ_MAX`.
 fn adjacent_locations(first: EntryLocation, following: &[EntrySource]) -> Vec<EntryLocation> {
     let mut end = first.offset.saturating_add(first.len);
     let mut locations = vec![first];
@@ -128,8 +126,7 @@ fn read_adjacent(
     locations.iter().map(range_of).map(verify).collect()
 }
 
-/// Runs work that may wait for the disk on a blocking thread, or right here if there is no runtime.
-/// Returns `None` if the runtime stopped first.
+/// Runs disk work on a blocking thread, or right here without a runtime. `None`: the runtime stopped first.
 pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
@@ -153,6 +150,7 @@ pub(super) async fn read_entries(sources: Vec<EntrySource>, seed: CrcSeed) -> Ve
 
 impl ReadResult {
     /// Decodes the details of an event's first delivery from its event entry or its idempotency key entry.
+    /// `is_named_by_id` says whether the name of the event's Observation is derived from the event's id.
     pub(super) fn earlier_delivery(&self, record: RecordId) -> Option<EarlierDelivery> {
         let (event_id, spec, named) = match self {
             Self::Payload(EntryKind::Event | EntryKind::CopiedEvent, payload) => {
@@ -233,7 +231,8 @@ impl Engine {
             .dead_letter(id)
     }
 
-    /// Reads the dead letters of one event from the journal.
+    /// Reads the entry with one event's dead letters from disk, and adds their current replay marks from the index.
+    /// `None`: the event has no dead letters, or the entry is damaged or can't be read.
     fn read_letters_of_event(&self, position: u64) -> Option<StoredLetters> {
         let (source, items) = {
             let state = self.state();
@@ -254,7 +253,6 @@ impl Engine {
     }
 }
 
-/// The dead letters of one event, as stored in the journal.
 struct StoredLetters {
     record: RecordId,
     payload: Bytes,
@@ -274,6 +272,7 @@ impl StoredLetters {
         self.replayed_by_item.contains(&(index, true))
     }
 
+    /// Decodes a summary of each dead letter of this event: one per failed item. `None`: the entry can't be decoded.
     fn summaries(&self) -> Option<Vec<LetterSummary>> {
         let entry = entry::read_dead_letters(&self.payload)?;
         let (head, body_bytes) = entry::read_head_and_body_len(entry.event)?;
@@ -292,6 +291,8 @@ impl StoredLetters {
         Some(summaries.collect())
     }
 
+    /// Decodes the dead letter `id` with its whole event. `None`: the entry doesn't have it, or can't be decoded. The
+    /// replay mark on disk may be outdated, so the one from the index is used.
     fn dead_letter(&self, id: LetterId) -> Option<DeadLetter> {
         let entry = entry::read_dead_letters(&self.payload)?;
         let mut letters = entry.letters.into_iter();

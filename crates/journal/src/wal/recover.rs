@@ -238,8 +238,7 @@ fn segment_chain(
     seed: CrcSeed,
 ) -> Result<Vec<ChainedSegment>, RecoverError> {
     let mut chain = Vec::new();
-    // A newer file has no readable header. It belongs to the journal if it has batches. Otherwise a crash has
-    // interrupted its creation.
+    // A newer file has no readable header. It is part of the journal if it has batches, or else left by a crash.
     for (id, found) in found_files.range(newest.id + 1..).rev() {
         let synced_len = last_synced_offset(found.file.as_ref(), seed, *id)
             .map_err(disk_error(format!("reading {}", format::file_name(*id))))?;
@@ -300,7 +299,7 @@ fn check_no_gap(
 }
 
 /// Rewrites and syncs the ends of segments that a crash may have left unsynced. Each tail is a segment with a start and
-/// an end offset.
+/// an end offset. The mutant is a bug that tests plant: it skips the rewrite.
 #[cfg_attr(
     not(feature = "testing"),
     expect(unused_variables, reason = "for a planted mistake")
@@ -345,8 +344,7 @@ fn rewrite_and_sync(file: &dyn DiskFile, from: u64, end: u64) -> io::Result<()> 
 /// Offset at which a segment ends, and how much of it is surely durable.
 struct SegmentExtent {
     end: u64,
-    /// Offset from which on a crash may have left the segment unsynced. `None`: the next segment says where this
-    /// one ends, so all of it was synced.
+    /// Offset from which a crash may have left the segment unsynced. `None`: it was closed, so all of it is synced.
     unsynced_from: Option<u64>,
 }
 
@@ -359,11 +357,12 @@ struct LogReader {
 
 impl LogReader {
     /// Reads one segment into the index. Returns where its valid data ends, and from where on it may be unsynced.
-    /// `closed_len` is the segment's length according to the next segment's header, if there is one.
     fn read_segment(&mut self, segment: &ChainedSegment) -> io::Result<SegmentExtent> {
         self.next_position = self.next_position.max(segment.next_position);
         let file = segment.file.as_ref();
         let len = file.len()?;
+        // A closed segment's length is in the next segment's header. Otherwise the whole file is scanned, and the sync
+        // marks in its batch headers say up to which offset it was durable.
         let (end, durable_len) = match segment.closed_len {
             Some(closed_len) => (closed_len.min(len), closed_len),
             None => (
@@ -423,8 +422,7 @@ impl LogReader {
                     .unwrap_or_default()
             },
         );
-        // A mark that covers only the header proves nothing: the first batch, which has that mark, is written together
-        // with the header before any sync.
+        // A sync mark that covers only the header proves nothing: the first batch is written with it, before any sync.
         let synced_len = if durable_len > to_u64(SEGMENT_HEADER_LEN) {
             durable_len
         } else {

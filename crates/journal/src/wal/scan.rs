@@ -257,8 +257,7 @@ impl<'f> Scanner<'f> {
     }
 }
 
-/// Returns the offset up to which a segment is known to be synced: the highest `durable_len` in its batch headers.
-/// `None`: the segment has no batch.
+/// Returns how far a segment is surely synced: the highest `durable_len` in its batch headers. `None`: it has none.
 pub(super) fn last_synced_offset(
     file: &dyn DiskFile,
     seed: CrcSeed,

@@ -157,9 +157,8 @@ impl Engine {
 
     /// Removes a segment of which no entry is needed any more. Returns false if that failed and must be retried.
     ///
-    /// A segment is removed only once the removal of the previous one is durable. So a power
-    /// cut always leaves an unbroken run of segments, and a gap in it means that a segment was
-    /// lost, not trimmed.
+    /// A segment is removed only once the previous removal is durable. So a power cut always leaves an unbroken run of
+    /// segments, and a gap means that a segment was lost, not trimmed.
     pub(super) fn remove_segment(
         &self,
         writer: &mut WriterState,

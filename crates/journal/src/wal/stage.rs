@@ -1,7 +1,6 @@
 //! Collects the entries that the next group commit writes to the journal, and checks whether each may be written.
 //!
-//! The index knows only what is durable. What is staged or being written is counted here beside it,
-//! and taken back if its commit fails.
+//! The index knows only what is durable. Pending entries are counted here, and taken back if their commit fails.
 
 mod admit;
 
@@ -289,6 +288,8 @@ impl State {
         std::mem::replace(&mut self.staged, next)
     }
 
+    /// Returns the decision spec (mapping and filters) by which an Ingestor's new events are processed. `None`: the
+    /// Ingestor is unknown or has no spec, or the spec's text was lost on disk.
     pub(super) fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText> {
         let ingestor_id = self.index.ingestor_id(ingestor)?;
         let spec = self
@@ -317,8 +318,7 @@ impl State {
         self.index.live_bytes + self.snapshot_bytes
     }
 
-    /// Releases what was reserved for an event while it was being written: its room in the journal, its idempotency
-    /// key, and, if it replays a dead letter, that letter.
+    /// Releases what an event had reserved during its write: its room, its idempotency key and a replayed dead letter.
     pub(super) fn release_reservation(&mut self, record: &NewRecord, len: u32) {
         let bytes = u64::from(len);
         self.pending_total_bytes = self.pending_total_bytes.saturating_sub(bytes);
@@ -361,8 +361,7 @@ impl State {
         staged.control_result.complete(Err(failure.clone()));
     }
 
-    /// Tells the callers whose events wait for a group commit that the events can't be stored. The commit's other
-    /// entries, such as outcomes of earlier events, may still be written.
+    /// Fails the events of a group commit. Its other entries, such as outcomes of earlier events, may still be written.
     pub(super) fn fail_events(&mut self, staged: &mut StagedCommit, failure: &CommitFailure) {
         for (location, entry) in std::mem::take(&mut staged.events).take_entries() {
             if let Effect::Event(record) = &entry.effect {
@@ -372,7 +371,8 @@ impl State {
         staged.events_result.complete(Err(failure.clone()));
     }
 
-    /// Records that the outcomes of these events wait to be written, so that no event gets a second outcome.
+    /// Marks these events as having an outcome in the next group commit, so that none gets a second one. Each mark is a
+    /// handle with which another caller can await that write.
     pub(super) fn reserve_outcomes(&mut self, outcomes: &[Ended]) {
         for outcome in outcomes {
             let commit = Arc::clone(&self.staged.control_result);
@@ -422,7 +422,7 @@ impl State {
         Epoch(self.last_epoch)
     }
 
-    /// Remembers an epoch that is about to be stored, so that [`State::next_epoch`] returns a higher one.
+    /// Remembers an epoch that is about to be stored, so that [`State::allocate_epoch`] returns a higher one.
     pub(super) fn note_epoch(&mut self, epoch: Epoch) {
         self.last_epoch = self.last_epoch.max(epoch.0);
     }

@@ -2,7 +2,8 @@ use super::{engine::Engine, index::to_u64};
 use crate::{AppendError, Stats};
 
 impl Engine {
-    /// Returns the journal's sizes and counts, for [`Log::stats`](crate::port::Log::stats).
+    /// Returns the journal's sizes and counts, for metrics. `keys` are idempotency keys, `letters` dead letters,
+    /// `served` the buckets that have a core, `claims` granted takeovers of buckets, and `damaged` lost events.
     pub(super) fn stats(&self) -> Stats {
         let state = self.state();
         let now = self.clock.now();

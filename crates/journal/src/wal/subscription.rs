@@ -182,8 +182,7 @@ impl WalSubscription {
             records,
             end: false,
         };
-        // After a read error, return the events read so far, or fail if there are none. The next fetch retries the
-        // unreadable event.
+        // After a read error, return the events so far, or fail if there are none. The next fetch retries the rest.
         let stop_early = |records: Vec<Record>, why: &str| {
             if records.is_empty() {
                 return Err(SubscriptionError::Disk(why.to_owned()));
@@ -236,6 +235,7 @@ impl WalSubscription {
         Ok(spec.map(|spec| Arc::clone(&spec.text)))
     }
 
+    /// Returns when an Ingestor's oldest unprocessed event was accepted. Fails unless this core owns its bucket.
     fn oldest_accepted_at(
         &self,
         ingestor: &IngestorUid,
@@ -287,6 +287,7 @@ impl Subscription for WalSubscription {
         ready(self.spec_text(digest)).boxed()
     }
 
+    /// Returns the time at which an Ingestor's oldest unprocessed event was accepted. `None`: its queue is empty.
     fn oldest(
         &self,
         ingestor: &IngestorUid,

@@ -1,5 +1,4 @@
-//! Frees disk space: reads the oldest segment (journal file), writes the entries that are still needed again at the
-//! end of the journal, and removes the file.
+//! Frees disk space (compaction): copies the oldest segment's live entries to the journal's end, and removes the file.
 //!
 //! The oldest segment goes first, so that the journal is always one unbroken run of segments. An outcome is then never
 //! older than its event, and the run alone tells what is live. Copies are written before the entries that were staged
@@ -65,8 +64,7 @@ impl Engine {
         let segment_room = (self.options.segment_bytes / 4 * 3)
             .saturating_sub(active.len)
             .max(self.options.segment_bytes / 64);
-        // How much to read per appended byte, so that the excess is gone before three quarters of
-        // this segment are full.
+        // Bytes to read per appended byte, so that the excess is gone before this segment is three quarters full.
         let catch_up_factor = closed_bytes.saturating_sub(goal).saturating_mul(4) / segment_room;
         let factor = urgency.clamp(1, 16).max(catch_up_factor).min(1024);
         Some(
@@ -81,8 +79,9 @@ impl Engine {
         self.trim_budget(writer).is_some()
     }
 
-    /// Does one round of trimming (compaction): removes old segments that are no longer needed, and reads on in the
-    /// oldest one. Returns copies of its live entries, which the caller must write before any new entries.
+    /// Does one round of compaction: removes old segments that are no longer needed, and continues to scan the oldest
+    /// one. Returns copies of its live entries, all in the batch `control`. The caller must write them before any new
+    /// entries.
     pub(super) fn trim(&self, writer: &mut WriterState, now: Millis) -> StagedCommit {
         let live = self.state().index.live_bytes;
         writer.churn_bytes += writer.last_live_bytes.saturating_sub(live);
@@ -141,8 +140,8 @@ impl Engine {
         }
     }
 
-    /// Returns the trimming budget for a full disk: one segment's worth of bytes to read. `None`: the disk isn't full,
-    /// no segment is open for the copies, or trimming has just failed.
+    /// Returns how many bytes compaction may scan when the disk is full: one segment. `None`: the disk isn't full, no
+    /// segment is open into which live entries could be copied, or compaction (trimming) has just failed.
     fn budget_when_disk_full(&self, writer: &WriterState) -> Option<u64> {
         writer
             .active
@@ -159,7 +158,8 @@ impl Engine {
         (*id != writer.newest_segment()?).then_some((*id, segment.live_entries == 0))
     }
 
-    /// Removes the segment that was read completely, once its entries that are still needed are durable elsewhere.
+    /// Removes the old segment that compaction (trimming) has scanned to its end, whose live entries are now durable
+    /// elsewhere. Entries that the index still has there were unreadable: specs are rewritten first, others dropped.
     fn remove_trimmed_segment(&self, writer: &mut WriterState, now: Millis) {
         let Some(trim) = writer.trim.filter(|trim| trim.is_fully_read) else {
             return;
@@ -185,8 +185,8 @@ impl Engine {
         }
     }
 
-    /// Writes those decision specs again whose entries in `segment` were lost; their texts are still in memory.
-    /// Returns true if there are any. The segment then stays until they are durable in a newer one.
+    /// Stages new entries, from the texts in memory, for the decision specs that are still in `segment`. Compaction has
+    /// copied all readable entries, so these are damaged. Returns true if there are any: the segment must then stay.
     fn restore_specs(&self, segment: SegmentId) -> bool {
         let State { index, staged, .. } = &mut *self.state();
         let mut has_lost_specs = false;
@@ -196,6 +196,7 @@ impl Engine {
             let uid = ingestor.map_or_else(|| IngestorUid("".into()), |known| known.uid.clone());
             let mut payload = Vec::new();
             entry::put_spec(&mut payload, &uid, &spec.text);
+            // Position 0 keeps the new entry from replacing the Ingestor's current spec.
             let (from, digest) = (spec.location, spec.digest);
             let kind = MovedEntry::Spec { digest };
             let effect = Effect::Moved { from, kind };
@@ -207,8 +208,8 @@ impl Engine {
         has_lost_specs
     }
 
-    /// Reads about `budget` more bytes of an old segment, and adds copies of its live entries to `out`. Returns the new
-    /// progress and the number of bytes read.
+    /// Scans about `budget_bytes` more of an old segment, and adds copies of its live (still needed) entries to `out`.
+    /// Returns how far compaction has come in this segment, and the number of bytes read.
     fn copy_live_entries(
         &self,
         trim: TrimProgress,
@@ -226,6 +227,7 @@ impl Engine {
         let Some(file) = file else {
             return Ok((done, 0));
         };
+        // The segment is closed, so its end is also the offset up to which it is durable.
         let mut scanner = Scanner::new(file.as_ref(), self.crc_seed, trim.segment, end, end);
         if let Some(progress) = trim.scan_position {
             scanner = scanner.resume(progress);
@@ -276,8 +278,7 @@ struct EntryCopy<'a> {
 }
 
 impl State {
-    /// Returns what must be copied of an old journal entry before its file is removed. `None`: the entry isn't
-    /// needed any more, or was copied already.
+    /// Returns the copy that compaction must write of an old entry. `None`: it isn't needed, or was copied already.
     fn copy_if_live<'a>(
         &self,
         header: &EntryHeader,
@@ -304,7 +305,7 @@ impl State {
                 let (_, text) = entry::read_spec(payload)?;
                 let digest = base::SpecDigest::of(text);
                 let is_live = self.index.spec(&digest)?.location == location;
-                // Position 0 says that this entry doesn't put the spec in force: another may be in force by now.
+                // In a spec entry, `position` is a flag. 0 keeps the copy from replacing the Ingestor's current spec.
                 is_live.then(|| verbatim(EntryKind::Spec, 0, MovedEntry::Spec { digest }))
             }
             // These are never copied: the snapshot at the head of every later segment holds what they say.
@@ -314,7 +315,7 @@ impl State {
         }
     }
 
-    /// Returns what must be copied of an event before its segment is removed: the whole event until a core has
+    /// Returns what compaction must copy of an event before its segment is removed: the whole event until a core has
     /// processed it, and then only its idempotency key, as long as that is remembered. `None`: nothing.
     fn copy_event<'a>(
         &self,
@@ -359,8 +360,8 @@ impl State {
         })
     }
 
-    /// Returns the entry with an event and its dead letters, to be copied before its old journal file is removed.
-    /// Each dead letter is marked if it was replayed. `None`: the entry isn't needed any more.
+    /// Returns compaction's copy of the entry with an event's dead letters, with their current replay marks. The copy
+    /// has no epoch, so that recovery doesn't count the outcome again. `None`: the entry was dropped or copied already.
     fn copy_dead_letters(
         &self,
         position: u64,

@@ -7,8 +7,7 @@ use crate::Ended;
 use base::{Position, RecordId};
 
 impl Wal {
-    /// Waits until an event is processed and returns its outcome, for [`Log::ended`](crate::port::Log::ended).
-    /// Returns `None` if the outcome is forgotten, or the journal closes.
+    /// Waits until an event is processed and returns its outcome. `None`: it is forgotten, or the journal closes.
     pub(super) async fn wait_for_outcome(&self, record: RecordId) -> Option<Ended> {
         let position = record.position.0;
         let (waiter_id, answer) = {
@@ -57,7 +56,8 @@ impl Drop for WaiterGuard<'_> {
 }
 
 impl State {
-    /// Returns the outcome of an event, as long as the event's idempotency key is remembered.
+    /// Returns the outcome of an event, as long as the event's idempotency key is remembered. The key keeps neither the
+    /// dead letters nor the Observation's name, so these are left empty.
     fn known_outcome(&self, position: u64) -> Option<Ended> {
         let (outcome, items) = self.index.keys.outcome_of(position)?;
         Some(Ended {

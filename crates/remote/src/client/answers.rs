@@ -161,7 +161,8 @@ impl PendingCalls {
         Ok(())
     }
 
-    /// Processes a message from the gateway. Ignores the answer to a request if nobody waits for it any more.
+    /// Passes a response from the gateway to the pending request with the id `call`, if that still waits. A fetch is
+    /// answered in several messages: `last` marks the final one, and `end` says that the queue has no more events.
     pub(super) fn handle(&mut self, message: GatewayMessage) -> Result<(), Malformed> {
         match message {
             GatewayMessage::Records(records) => {
@@ -192,6 +193,7 @@ impl PendingCalls {
                 let error = codec::parse_error(failed.why)?;
                 self.complete(failed.call, Err(error));
             }
+            // These messages are no responses to pending requests, or are handled by the connection.
             GatewayMessage::Opened(_)
             | GatewayMessage::Ready(_)
             | GatewayMessage::Lost(_)

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-/// First wait before connecting to a gateway again. It is short because a broken connection can be replaced at
-/// once; a gateway that restarts takes longer anyway.
+/// First wait before reconnecting. A broken connection can be replaced at once, and a restart takes longer anyway.
 const FIRST_WAIT: Duration = Duration::from_millis(20);
 
 /// Longest wait before connecting to a gateway again, so that one that is back is noticed within a second.
@@ -16,8 +15,7 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    /// Returns the wait before the next attempt to connect. `jitter` is a random number from 0 to 1 that changes
-    /// the wait, so that many cores don't connect at the same moment.
+    /// Returns the wait before the next attempt. `jitter`, random from 0 to 1, keeps cores from connecting together.
     pub(super) fn next_delay(&mut self, jitter: f64) -> Duration {
         let doubled = FIRST_WAIT.saturating_mul(2_u32.saturating_pow(self.failures.min(16)));
         self.failures = self.failures.saturating_add(1);

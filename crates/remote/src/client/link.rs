@@ -1,5 +1,4 @@
-//! Subscribes a core to a gateway's journal. After each break, the subscription connects again and claims the
-//! buckets that it held, under the same epochs.
+//! Subscribes a core to a gateway's journal. After a break it reconnects, and reclaims its buckets at the same epochs.
 
 mod calls;
 mod state;
@@ -27,8 +26,7 @@ use crate::{
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, Millis, Position, SpecDigest};
 use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, Subscription, SubscriptionError};
 
-/// Maximum number of Ingestors with new events that a core remembers until it fetches the events. No gateway has so
-/// many Ingestors, so the connection to one that reports more is closed.
+/// Maximum number of Ingestors with unfetched events. No gateway has so many, so one that reports more is dropped.
 const MAX_READY_INGESTORS: usize = 100_000;
 
 /// A core's subscription to the journal of a gateway. Dropping it ends the connection.
@@ -96,8 +94,7 @@ impl RemoteSubscription {
 }
 
 impl Connection {
-    /// Connects to the gateway and processes its messages. Connects again whenever the connection ends, until the
-    /// subscription is dropped.
+    /// Connects to the gateway, processes its messages, and reconnects after each break, until the subscription ends.
     async fn keep_connected(&self, first_attempt: &watch::Sender<FirstAttempt>) {
         let mut backoff = Backoff::default();
         while !self.stop.is_cancelled() {
@@ -134,8 +131,8 @@ impl Connection {
         state.pending_calls.fail_all(error);
     }
 
-    /// Opens a new stream to the gateway, checks that it still has the same journal, and claims the core's buckets
-    /// again.
+    /// Opens the subscription's gRPC stream under this core's identity (`holder`), and returns the gateway's messages
+    /// (`pb::Tell`). Checks that the gateway's journal id (`log`) is unchanged, and reclaims the core's buckets.
     async fn connect(&self, queue: &Arc<SendQueue>) -> Result<Streaming<pb::Tell>, Status> {
         let holder = self.holder.0.as_ref().to_owned();
         queue.try_push(CoreMessage::Open(pb::Open { holder }));
@@ -160,7 +157,8 @@ impl Connection {
             .map_err(|_elapsed| Status::deadline_exceeded("no answer"))?
     }
 
-    /// Claims the buckets that the core holds on a new connection, and processes messages until the gateway answers.
+    /// Reclaims this core's buckets after a reconnect, and processes the gateway's messages (`pb::Tell`) until it
+    /// answers. `state.reclaim` keeps the request's id (`call`) and the new send queue, which the answer activates.
     async fn claim_again(
         &self,
         queue: &Arc<SendQueue>,
@@ -210,7 +208,8 @@ impl Connection {
         }
     }
 
-    /// Processes a message from the gateway: Ingestors with new events, a lost bucket, or the answer to a call.
+    /// Processes a message from the gateway: Ingestors with new events (`Ready`), a bucket that another core took
+    /// (`Lost`), the result of claiming buckets (`Claimed`), or the response to another pending request.
     fn handle(&self, message: GatewayMessage) -> Result<(), Malformed> {
         let mut state = self.state.lock();
         match message {
@@ -242,6 +241,8 @@ impl Connection {
     }
 }
 
+/// Returns the gateway's next message without its protobuf envelope. `None`: the stream has ended. An empty envelope is
+/// an error.
 async fn next_message(
     messages: &mut Streaming<pb::Tell>,
 ) -> Result<Option<GatewayMessage>, Status> {
@@ -261,6 +262,8 @@ impl Subscription for RemoteSubscription {
         self.connection.claim(claims).boxed()
     }
 
+    /// Gives up buckets (shards), and tells the gateway. Each is also recorded as fenced, with this core as its last
+    /// owner, so that later requests for it fail locally even before the gateway knows of the release.
     fn release(&self, buckets: &[Bucket]) {
         let mut state = self.connection.state.lock();
         for bucket in buckets {
@@ -304,6 +307,7 @@ impl Subscription for RemoteSubscription {
             .boxed()
     }
 
+    /// Fetches the text of the decision spec (an Ingestor's mapping) with this digest. `None`: it isn't kept any more.
     fn spec(
         &self,
         digest: SpecDigest,
@@ -311,6 +315,7 @@ impl Subscription for RemoteSubscription {
         self.connection.spec(digest).boxed()
     }
 
+    /// Returns the time at which an Ingestor's oldest unprocessed event was accepted. `None`: its queue is empty.
     fn oldest(
         &self,
         ingestor: &IngestorUid,

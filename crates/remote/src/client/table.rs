@@ -21,7 +21,8 @@ pub(super) struct StateTable {
 }
 
 impl StateTable {
-    /// Stores the event counts and states in a gateway's message. Returns `true` if it is the last one of an update.
+    /// Applies a gateway's message with Ingestors' event counts (`tally`) and states (`facts`). Its `without_…` lists
+    /// name the Ingestors whose counts or state are gone. Returns true if the message is the last one of an update.
     pub(super) fn apply(&mut self, update: pb::Standing) -> Result<bool, Malformed> {
         for ingestor in update.ingestors {
             let uid = codec::parse_ingestor_uid(ingestor.uid)?;
@@ -55,7 +56,7 @@ impl StateTable {
         self.changes.note_all();
     }
 
-    /// Returns whether a message from the gateway changes the state ([`Facts`]) of an Ingestor.
+    /// Returns whether a message from the gateway changes the state of an Ingestor.
     pub(super) fn changes_facts(update: &pb::Standing) -> bool {
         let has_facts = |ingestor: &pb::Ingestor| ingestor.facts.is_some();
         !update.without_facts.is_empty() || update.ingestors.iter().any(has_facts)

@@ -14,8 +14,7 @@ use crate::{
 use base::Millis;
 use journal::batch::{Batch, BatchCounts, NotTaken, Sourced};
 
-/// The longest body of an event from a source inside the cluster, in bytes. An API server stores 1.5 MiB for an
-/// object, and its JSON may be several times as long.
+/// Maximum bytes of an event body: several times the 1.5 MiB that an API server stores per object, as JSON is longer.
 pub const MAX_SOURCE_BODY: usize = 8 * 1024 * 1024;
 
 /// Parses the header of a batch of events. The events follow in later messages.
@@ -39,7 +38,8 @@ pub struct Incoming {
 }
 
 impl Incoming {
-    /// Creates an event from the first message about it, which has at least the beginning of the event's body.
+    /// Starts to reassemble an event from its first message, which has its idempotency key and the start of its body.
+    /// `joined_body` stays empty unless further chunks follow.
     pub fn new(event: pb::SourcedEvent) -> Result<Self, Malformed> {
         let length = usize::try_from(event.body_length).ok();
         let length = length.filter(|length| *length <= MAX_SOURCE_BODY);
@@ -63,11 +63,12 @@ impl Incoming {
         self.missing_bytes == 0
     }
 
-    /// Adds another part of the event's body.
+    /// Appends a further chunk to the event's body. Fails if the chunk is empty or longer than the missing rest.
     pub fn add(&mut self, part: &Bytes) -> Result<(), Malformed> {
         if part.is_empty() || part.len() > self.missing_bytes {
             return Err(Malformed("a part is no part of the body before it"));
         }
+        // The first chunk came with the event itself, and is still in `event.body`.
         if self.received_body.is_empty() {
             self.received_body.extend_from_slice(&self.event.body);
         }
@@ -76,7 +77,7 @@ impl Incoming {
         Ok(())
     }
 
-    /// Returns the received event. The whole body must have arrived.
+    /// Returns the event, once its whole body has arrived. `joined_body` is empty if the body came in one message.
     pub fn into_event(mut self) -> Sourced {
         if !self.received_body.is_empty() {
             self.event.body = self.received_body.freeze();
@@ -85,8 +86,8 @@ impl Incoming {
     }
 }
 
-/// Splits a batch of events into messages for a gateway: a header, and then lists of events. A large body ends its
-/// list, and continues in `Part` messages.
+/// Encodes a batch of events as a stream of protobuf messages (`What` is their payload): a header with the sending
+/// core's identity, and then lists of events. A large body ends its list, and continues in `Part` chunks.
 pub fn from_batch(batch: Batch) -> Vec<pb::AppendRequest> {
     let head = pb::Batch {
         ingestor: batch.ingestor.0.as_ref().to_owned(),
@@ -117,7 +118,7 @@ pub fn from_batch(batch: Batch) -> Vec<pb::AppendRequest> {
     messages.into_iter().map(message).collect()
 }
 
-/// Converts an event into a message with the beginning of its body, and returns the rest of the body.
+/// Encodes an event, with its idempotency key and the first chunk of its body. Also returns the rest of the body.
 fn encode_event(event: Sourced) -> (pb::SourcedEvent, Bytes) {
     let length = u64::try_from(event.body.len()).unwrap_or(u64::MAX);
     let mut body = event.body;
@@ -132,7 +133,8 @@ fn encode_event(event: Sourced) -> (pb::SourcedEvent, Bytes) {
     (event, rest)
 }
 
-/// Converts the result of storing a batch into a message. `None`: the journal can't be reached, or takes no batches.
+/// Encodes the result of appending a batch as a protobuf response. `Taken` means stored, and `known` counts the
+/// duplicates. `None`: the protocol has no variant for the error (journal unreachable, or batches unsupported).
 pub fn from_outcome(outcome: Result<BatchCounts, NotTaken>) -> Option<pb::AppendResponse> {
     let outcome = match outcome {
         Ok(counts) => Outcome::Taken(pb::Taken {
@@ -151,7 +153,8 @@ pub fn from_outcome(outcome: Result<BatchCounts, NotTaken>) -> Option<pb::Append
     Some(pb::AppendResponse { outcome })
 }
 
-/// Parses a gateway's answer to a batch of events: the counts, or the reason for the refusal.
+/// Parses a gateway's response to a batch of events: the numbers of new, duplicate (`known`) and oversized events, or
+/// why the batch was refused. `NoSpec`: the Ingestor has no mapping there. An empty response is malformed.
 pub fn parse_append_response(response: pb::AppendResponse) -> Result<BatchCounts, NotTaken> {
     let malformed = |error: Malformed| NotTaken::Unreachable(error.to_string());
     match response.outcome {

@@ -13,8 +13,8 @@ use crate::{MAX_BODY, pb};
 /// Maximum time for which a journal remembers an idempotency key, in milliseconds: a hundred years.
 const MAX_WINDOW_MS: u64 = 100 * 366 * 24 * 3_600 * 1_000;
 
-/// Converts a gateway's message into an event of `ingestor` from the journal `log`. Also returns how many bytes of
-/// the event's body are still to come.
+/// Parses a stored event (record) of `ingestor` from protobuf. `spec` and `payload` are digests, and `key` is the
+/// idempotency key. Also returns how many bytes of the body are still to come in later messages.
 pub fn record(
     log: LogId,
     ingestor: &IngestorUid,
@@ -50,7 +50,8 @@ pub fn record(
     Ok((Record { id, event }, missing))
 }
 
-/// Converts a stored event into a message with at most `max_body` bytes of its body, and returns the rest.
+/// Encodes a stored event as protobuf with at most `max_body` bytes of its body, and returns the rest of the body.
+/// `spec` and `payload` are the SHA-256 digests of the Ingestor's mapping and of the body.
 #[must_use]
 pub fn from_record(record: Record, max_body: usize) -> (pb::Record, Bytes) {
     let event = record.event;
@@ -90,6 +91,7 @@ pub(super) fn encode_headers(headers: Vec<(Box<str>, Box<str>)>) -> Vec<pb::Head
     headers.into_iter().map(to_message).collect()
 }
 
+/// Parses an idempotency key with its retention (`window`). `named`: the Observation is named after the event's id.
 pub(super) fn parse_key(key: pb::Key) -> Result<Key, Malformed> {
     if key.window_ms > MAX_WINDOW_MS {
         return Err(Malformed("a key is remembered for a hundred years at most"));
@@ -101,6 +103,7 @@ pub(super) fn parse_key(key: pb::Key) -> Result<Key, Malformed> {
     })
 }
 
+/// Encodes an idempotency key with its retention (`window`). `named`: the Observation is named after the event's id.
 pub(super) fn encode_key(key: Key) -> pb::Key {
     let window = u64::try_from(key.window.as_millis()).unwrap_or(MAX_WINDOW_MS);
     pb::Key {
@@ -110,6 +113,7 @@ pub(super) fn encode_key(key: Key) -> pb::Key {
     }
 }
 
+/// Parses a dead letter's id: the journal's id (`log`), the event's position, and the failed item's index in it.
 fn parse_letter_id(id: pb::LetterId) -> Result<LetterId, Malformed> {
     Ok(LetterId {
         record: RecordId {

@@ -6,8 +6,8 @@ use super::{Malformed, from_fenced, parse_epoch, parse_fenced, parse_holder, par
 use crate::pb::{self, send_response::Outcome};
 use journal::outgoing::{Answer, NotSent, Sending};
 
-/// Parses a core's request to send Observations to a Destination. `others` counts, by severity, the further
-/// Observations that the message only mentions.
+/// Parses a core's request to send Observations to a Destination, whose UID has the same form as an Ingestor's.
+/// `others` has the number of omitted Observations for each severity; the receiver is only told how many there are.
 pub fn sending(request: pb::SendRequest) -> Result<Sending, Malformed> {
     let others = <[u64; 5]>::try_from(request.others);
     Ok(Sending {
@@ -22,6 +22,8 @@ pub fn sending(request: pb::SendRequest) -> Result<Sending, Malformed> {
     })
 }
 
+/// Encodes the request of the core `holder` to send Observations to a Destination. `others` has the number of omitted
+/// Observations for each severity.
 #[must_use]
 pub fn from_sending(sending: Sending) -> pb::SendRequest {
     pb::SendRequest {
@@ -36,7 +38,8 @@ pub fn from_sending(sending: Sending) -> pb::SendRequest {
     }
 }
 
-/// Converts the result of sending Observations into a message. `None`: this gateway can't send any.
+/// Encodes the result of sending to a Destination as protobuf. `Held` means that sending is blocked for now, as by an
+/// unusable Secret. `None`: the protocol has no variant for the error (unreachable, or sending unsupported).
 #[must_use]
 pub fn from_sent(outcome: Result<Answer, NotSent>) -> Option<pb::SendResponse> {
     let outcome = match outcome {
@@ -55,7 +58,8 @@ pub fn from_sent(outcome: Result<Answer, NotSent>) -> Option<pb::SendResponse> {
     Some(pb::SendResponse { outcome })
 }
 
-/// Parses a gateway's result of sending Observations to a Destination: the receiver's answer, or why there is none.
+/// Parses a gateway's result of sending to a Destination: the receiver's answer, or why there is none. `Held`: sending
+/// is blocked for now. `Fenced`: another core owns the Destination. A response without an outcome is malformed.
 pub fn parse_send_response(response: pb::SendResponse) -> Result<Answer, NotSent> {
     let malformed = |error: Malformed| NotSent::Unreachable(error.to_string());
     match response.outcome {

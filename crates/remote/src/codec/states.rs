@@ -34,6 +34,8 @@ pub fn tally(tally: &pb::Tally) -> Tally {
     }
 }
 
+/// Encodes an Ingestor's event counts as protobuf. `items` are the parts into which events were split, `replays` are
+/// retried dead letters, and `damaged` are events lost on disk.
 #[must_use]
 pub fn from_tally(tally: &Tally) -> pb::Tally {
     pb::Tally {
@@ -58,7 +60,9 @@ pub fn from_tally(tally: &Tally) -> pb::Tally {
     }
 }
 
-/// Parses an Ingestor's state at a gateway. Fails if mutually exclusive fields are set together.
+/// Parses an Ingestor's state at a gateway from protobuf. Fails, naming the broken rule, if mutually exclusive fields
+/// are set. `unused` and `keys` say which values of Secrets are ignored and used. `share_full`: the Ingestor's storage
+/// quota is full. `single`: its last event was stored in one region instead of two.
 pub fn facts(facts: pb::Facts) -> Result<Facts, Malformed> {
     let secret = match (facts.secret_missing, facts.secret_forbidden, facts.no_keys) {
         (None, None, None) => SecretState::Usable,
@@ -125,7 +129,9 @@ fn encode_refused_requests(requests: &RefusedRequests) -> pb::RefusedRequests {
     }
 }
 
-/// Converts an Ingestor's state at a gateway into protobuf, where each enum becomes several optional fields.
+/// Encodes an Ingestor's state at a gateway as protobuf, where each enum becomes several optional fields. An unusable
+/// (`Unfit`) Secret has its name in `secret_missing` too. `share_full`: the Ingestor's storage quota is full. `single`:
+/// its last event was stored in one region instead of two.
 #[must_use]
 pub fn from_facts(facts: &Facts) -> pb::Facts {
     let (missing, forbidden, unfit, no_keys) = match &facts.secret {

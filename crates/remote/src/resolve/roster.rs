@@ -104,8 +104,7 @@ impl JournalRoutes {
         steps
     }
 
-    /// Returns the instructions to read a journal through another of its addresses, if the current one does not
-    /// answer and the other one does.
+    /// Returns the instructions to switch each journal from an unreachable address to a reachable one, if it has one.
     pub(super) fn prefer_reachable(
         &mut self,
         is_reachable: impl Fn(SocketAddr) -> bool,

@@ -1,7 +1,6 @@
 //! Stores events in a gateway's journal that a core sends from sources inside the cluster.
 //!
-//! They are appended message by message as they come, so that a batch costs the gateway one message and
-//! the one event that is larger, whatever its length.
+//! They are appended message by message, so that a batch of any length costs only one message and one large event.
 
 use std::time::Duration;
 
@@ -85,6 +84,8 @@ fn take_if_complete(incoming: &mut Option<Incoming>) -> Option<Sourced> {
     whole.map(Incoming::into_event)
 }
 
+/// Returns the payload (`What`) of the core's next message: a header, events or a body chunk. `None`: the stream has
+/// ended. Fails on a timeout or an empty message.
 async fn next_message(messages: &mut Streaming<pb::AppendRequest>) -> Result<Option<What>, Status> {
     let next = tokio::time::timeout(MESSAGE_TIMEOUT, messages.message()).await;
     let next = next.map_err(|_elapsed| Status::deadline_exceeded("a batch was not finished"))??;
@@ -93,7 +94,8 @@ async fn next_message(messages: &mut Streaming<pb::AppendRequest>) -> Result<Opt
         .transpose()
 }
 
-/// Stores the events of one message of `batch`, unless the `ShardMap` or the gateway's limit refuses them.
+/// Appends the `events` of one message under the batch's `header`, which has no events itself. Fails if the `ShardMap`
+/// gives the bucket to another core, or the rate limit for sources inside the cluster is reached.
 async fn append(
     shared: &Shared,
     batch: &Batch,

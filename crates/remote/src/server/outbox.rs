@@ -6,8 +6,7 @@ use futures::stream::{self, BoxStream};
 use tokio::sync::mpsc;
 use tonic::Status;
 
-/// Maximum time in which a core takes no message from the gateway before it is disconnected. Even at 70 kbit/s it
-/// can receive a message of 256 KiB in this time.
+/// Time after which a core that takes no message is disconnected. Even at 70 kbit/s, 256 KiB arrive in this time.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]

@@ -1,5 +1,4 @@
-//! Serves one core's subscription over the network. The core's requests are carried out on a subscription of the
-//! journal itself, and both subscriptions end together.
+//! Serves one core's subscription over the network, through a subscription of the journal that ends with it.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -26,9 +25,8 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Wait after a disk failure before the journal is asked again which Ingestors have new events.
 const DISK_RETRY: Duration = Duration::from_secs(1);
 
-/// Maximum number of attempts to claim a bucket for a core. If an attempt succeeds, but another core takes the
-/// bucket right after it, the gateway tries once more. That attempt is refused, and the refusal tells the core who
-/// the new owner is.
+/// Maximum number of attempts to claim a bucket. If another core takes the bucket right after a grant, the gateway
+/// tries once more. That attempt is refused, and the refusal tells the core who the new owner is.
 const CLAIM_ATTEMPTS: usize = 3;
 
 /// Request of a core to get buckets or to give them up. These are executed in the order of their arrival.
@@ -61,13 +59,14 @@ struct Session<'a> {
     outbox: &'a Outbox<pb::Tell>,
     holder: Holder,
     subscription: Arc<dyn Subscription>,
-    /// Buckets that the core believes it owns, with their epochs. The lock is kept while the core is told of a
-    /// change, so that it learns of all changes in their order.
+    /// Buckets that the core believes it owns. The lock is kept while it is told of a change, to keep changes in order.
     held_buckets: Mutex<BTreeMap<Bucket, Epoch>>,
     fetch_permits: Semaphore,
 }
 
-/// Serves the subscription of one core until the core ends it, violates the protocol, or the journal closes.
+/// Serves one core's subscription (session) until the core ends it, violates the protocol, or the journal closes.
+/// `pb::Ask` wraps the core's requests, and `pb::Tell` the gateway's messages. The first request has the core's
+/// identity (`holder`), and the reply has the journal's id (`log`).
 pub(super) async fn run(
     shared: &Shared,
     peer: &PeerIdentity,
@@ -145,7 +144,8 @@ impl Session<'_> {
         self.shared.reject_malformed(self.peer, error)
     }
 
-    /// Receives requests from the core. Takes no more while `MAX_CALLS` of them are in progress.
+    /// Receives the core's requests (`pb::Ask`), each with its id in `call`. Claims and releases of buckets (shards) go
+    /// to `bucket_requests`, to keep their order. The others run concurrently, at most `MAX_CALLS` at a time.
     async fn receive_requests(
         &self,
         mut requests: Streaming<pb::Ask>,
@@ -213,7 +213,9 @@ impl Session<'_> {
         std::future::pending().await
     }
 
-    /// Claims those buckets at the journal that the `ShardMap` doesn't give to another core, and answers the call.
+    /// Makes this core the owner of the claimed buckets (shards) in the journal, and answers the request with the id
+    /// `call`. A claim is refused (`Fenced`) if the `ShardMap` or the journal names another owner. A claim without an
+    /// epoch (fencing token) gets one from the journal, and is checked against the map only afterwards.
     async fn claim(&self, call: u64, claims: Vec<Claim>) -> Result<(), Status> {
         let (mut allowed, mut refused) = (Vec::new(), Vec::new());
         for claim in claims {
@@ -245,8 +247,7 @@ impl Session<'_> {
             let Some(epoch) = self.subscription.epoch(claim.bucket) else {
                 continue;
             };
-            // A newer map may have come since the first check. Maps that come from here on are
-            // checked by `watch_shard_map`, which sees this claim.
+            // A newer map may have come since the first check. `watch_shard_map` checks this claim against later ones.
             if let Some(fenced) = self.fenced_by_map(claim.bucket, epoch) {
                 self.subscription.release(&[claim.bucket]);
                 held.remove(&claim.bucket);
@@ -265,8 +266,7 @@ impl Session<'_> {
     }
 
     /// Tells the core that another core has taken over a bucket, unless it has claimed the bucket again since.
-    /// `revoked_epoch` is the epoch of the claim that a newer `ShardMap` revokes. `None`: the journal reported the
-    /// loss.
+    /// `revoked_epoch` is that of the claim that a newer `ShardMap` revokes. `None`: the journal reported the loss.
     async fn report_lost(
         &self,
         fenced: &Fenced,
@@ -338,7 +338,8 @@ impl Session<'_> {
 
     // === calls ===
 
-    /// Sends the answer to a call, or why it failed. A journal that closes ends the session instead.
+    /// Sends the response to the request with the id `call`, or why it failed. If the journal is closing, `from_error`
+    /// returns `None`, and the whole session ends instead.
     async fn answer(&self, call: u64, answer: Answer) -> Result<(), Status> {
         let message = match answer {
             Ok(message) => message,

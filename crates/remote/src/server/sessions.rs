@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-/// Maximum number of subscriptions of one core's Pod. One of them is in use; the others are older ones whose
-/// connections broke without the gateway noticing yet.
+/// Maximum number of subscriptions of one core's Pod: one in use, and older ones whose connections broke unnoticed.
 const MAX_PER_POD: usize = 4;
 
 /// Maximum number of subscriptions to this gateway's journal by all cores together: four each of about sixty Pods.

@@ -46,7 +46,8 @@ impl StateFeed {
         }
     }
 
-    /// Sends the event counts and states of all Ingestors to a core, and then what changes, until the core is gone.
+    /// Sends a core the event counts and states of all Ingestors, and then their changes, until the core is gone or the
+    /// journal is replaced. An update is one or more `pb::Standing` messages; the last is marked `complete`.
     pub(super) async fn send_updates(
         &self,
         outbox: &Outbox<pb::Standing>,
@@ -80,7 +81,8 @@ impl StateFeed {
         }
     }
 
-    /// Returns the changed event counts and states of Ingestors that a watching core has not been sent yet.
+    /// Returns messages (`pb::Standing`) with the changed event counts (`tally`) and states (`facts`) of Ingestors that
+    /// a watching core has not been sent yet, and marks these changes as sent.
     fn unsent_messages(
         &self,
         now: tokio::time::Instant,
@@ -107,7 +109,8 @@ impl StateFeed {
 }
 
 impl CachedStates {
-    /// Reads the event counts and states that changed since the last call. `heard` is the next cursor.
+    /// Updates the cached event counts and states of Ingestors with the journal's changes (`news`) since the last call.
+    /// The result's `heard` is the cursor for the next call.
     fn refresh(&mut self, source: &dyn Source) {
         let changes = source.news(self.cursor);
         self.cursor = changes.heard;
@@ -116,7 +119,8 @@ impl CachedStates {
     }
 }
 
-/// Packs changed Ingestors, and those whose event counts or states are gone, into messages of limited size.
+/// Packs an update into messages (`pb::Standing`) of limited size: the changed Ingestors, those whose event counts were
+/// removed (`without_tally`), and those whose state was removed (`without_facts`).
 fn to_messages(
     changed: impl Iterator<Item = pb::Ingestor>,
     without_tally: Vec<IngestorUid>,
@@ -140,6 +144,7 @@ fn to_messages(
     changed.chain(without_tally).chain(without_facts).collect()
 }
 
+/// Returns the pending update for an Ingestor. Inserts one without event counts or state if there is none.
 fn message_for<'a, 'b>(
     changed: &'a mut HashMap<&'b IngestorUid, pb::Ingestor>,
     uid: &'b IngestorUid,

@@ -50,7 +50,6 @@ pub(in crate::wal) trait Headers<'a>:
 
 impl<'a, T: ExactSizeIterator<Item = (&'a str, &'a str)> + Clone> Headers<'a> for T {}
 
-/// Returns the headers that an event contains.
 pub(in crate::wal) fn headers_of(event: &Event) -> impl Headers<'_> {
     let headers = event.headers.iter();
     headers.map(|(name, value)| (&**name, &**value))
@@ -116,6 +115,7 @@ pub(in crate::wal) fn window_millis(key: &Key) -> u64 {
 }
 
 /// Decodes the first fields of an event, and returns them with the flags that say which optional ones follow.
+/// `is_named_by_id` means that the name of the event's Observation is derived from the event's id.
 pub(super) fn parse_event_head<'a>(fields: &mut FieldReader<'a>) -> Option<(EventHead<'a>, u8)> {
     let ingestor = fields.text()?;
     let spec = SpecDigest(fields.array()?);

@@ -1,5 +1,4 @@
-//! Reads and writes the fields of the journal's entries: little-endian numbers, and strings and lists after their
-//! length. Reading never panics.
+//! Reads and writes the fields of entries: little-endian numbers, length-prefixed strings and lists. Never panics.
 
 use base::Millis;
 
@@ -64,8 +63,7 @@ impl<'a> FieldReader<'a> {
         std::str::from_utf8(self.bytes()?).ok()
     }
 
-    /// Reads the length of a list. Returns `None` if the remaining data is too short for so many elements of at least
-    /// `element_bytes` bytes.
+    /// Reads a list's length. `None`: the remaining data is too short for that many elements of `element_bytes` each.
     pub(super) fn list_len(&mut self, element_bytes: usize) -> Option<usize> {
         let count = usize::try_from(self.u32()?).ok()?;
         (count <= self.0.len() / element_bytes).then_some(count)

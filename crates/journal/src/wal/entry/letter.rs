@@ -6,13 +6,11 @@ use super::{
 use crate::{End, Items};
 use base::{Epoch, Letter, Millis};
 
-/// An event that could not be processed, as a whole or in part, as the journal stores it: its outcome, a dead
-/// letter for each failed part, and the whole event.
+/// A wholly or partly failed event as it is stored: its outcome, a dead letter per failed item, and the event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::wal) struct DeadLetterEntry<'a> {
-    /// Epoch under which a core stored the event's outcome. When the journal is read at start, outcomes of cores
-    /// that had already lost the bucket are ignored. `None`: the entry is a copy that was made to free disk space,
-    /// and the outcome has already been counted.
+    /// Epoch under which a core stored the outcome. Recovery ignores outcomes of cores that had lost the bucket.
+    /// `None`: the entry is a copy that compaction made, and the outcome is counted already.
     pub(in crate::wal) epoch: Option<Epoch>,
     pub(in crate::wal) outcome: End,
     pub(in crate::wal) items: Items,

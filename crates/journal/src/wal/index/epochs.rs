@@ -17,8 +17,7 @@ impl Index {
         epochs.max().unwrap_or_default()
     }
 
-    /// Checks whether the core `holder` may take over the bucket under `epoch`, which must be higher than that of
-    /// another owner.
+    /// Checks whether the core `holder` may claim the bucket under `epoch`, which must exceed another owner's.
     pub(in crate::wal) fn check_claim(
         &self,
         holder: &Holder,

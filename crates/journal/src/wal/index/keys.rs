@@ -1,5 +1,4 @@
-//! Remembers the idempotency keys of events. They are found by hash and by position, and forgotten in the order in
-//! which the events were accepted.
+//! Remembers the idempotency keys of events, by hash and by position. They are forgotten in the order of acceptance.
 
 use std::{
     collections::HashMap,
@@ -27,8 +26,7 @@ const NO_SLOT: u32 = u32::MAX;
 /// `KeySlot::outcome_code` of an event that has no outcome yet.
 const NO_OUTCOME: u8 = 255;
 
-/// Hashes an event's position in the journal, for a hash table. The hash needs no random seed against hash flooding,
-/// because senders can't choose positions.
+/// Hashes an event's position. No random seed against hash flooding is needed: senders can't choose positions.
 const fn position_hash(position: u64) -> u64 {
     // Fibonacci hashing: the factor is 2^64 divided by the golden ratio, which spreads consecutive positions.
     let product = position.wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -73,7 +71,7 @@ pub(in crate::wal) struct NewKey {
     pub(in crate::wal) outcome: Option<(End, Items)>,
 }
 
-/// The idempotency keys of one Ingestor, oldest first, as a list that is linked by indexes into `Keys::slots`.
+/// The idempotency keys of one Ingestor, oldest first, as a list that is linked by indexes into `slots`.
 #[derive(Clone, Copy, Debug)]
 struct KeyList {
     head: u32,
@@ -81,7 +79,6 @@ struct KeyList {
     count: u32,
 }
 
-/// All idempotency keys that the journal remembers.
 #[derive(Debug)]
 pub(in crate::wal) struct Keys {
     slots: ChunkedVec<KeySlot>,
@@ -90,8 +87,7 @@ pub(in crate::wal) struct Keys {
     by_position: ShardedTable,
     hasher: RandomState,
     by_ingestor: FastMap<u32, KeyList>,
-    /// While there are too many idempotency keys, one Ingestor after the other loses some. This is the Ingestor
-    /// whose turn it is, and how many more keys it loses before [`Keys::ingestor_to_evict`] looks for the next one.
+    /// The Ingestor that loses keys now, and how many more it loses before [`Keys::ingestor_to_evict`] searches again.
     current_victim: Option<(u32, usize)>,
     /// Item counts of events, by position. Events with exactly one item are left out: their own outcome says it.
     item_counts: HashMap<u64, Items>,
@@ -132,6 +128,7 @@ impl Keys {
         })
     }
 
+    /// Returns the index in `slots` of the idempotency key whose event is at this position in the journal.
     fn find_slot_by_position(&self, position: u64) -> Option<u32> {
         self.by_position.find(position_hash(position), |index| {
             let slot = self.slots.get(*index);
@@ -381,8 +378,7 @@ impl Keys {
             .min()
     }
 
-    /// Sorts the idempotency keys of each Ingestor in the order of their events in the journal, once the journal
-    /// has been read at start.
+    /// Sorts each Ingestor's idempotency keys by the positions of their events, after recovery.
     pub(in crate::wal) fn sort_after_recovery(&mut self) {
         let mut keys: Vec<(u32, u64, u32)> = Vec::with_capacity(self.len());
         keys.extend(self.by_hash.iter().filter_map(|index| {

@@ -9,8 +9,7 @@ use base::{LetterId, Millis};
 const WHOLE_EVENT: u32 = u32::MAX;
 
 impl Index {
-    /// Adds the dead letters of the event at `position`. Replaces those that are known already, which happens when the
-    /// entry is a copy that trimming made.
+    /// Adds the dead letters of the event at `position`. A copy that compaction made replaces the known ones.
     pub(in crate::wal) fn add_dead_letters(&mut self, position: u64, letters: DeadLetters) {
         let ingestor_id = letters.ingestor;
         let location = letters.location;
@@ -25,6 +24,8 @@ impl Index {
         self.dead_letters.insert(position, letters);
     }
 
+    /// Removes the dead letters of the event at `position`, and frees their disk space. They share one journal entry,
+    /// and `replay_marks` has one element for each of them.
     pub(super) fn drop_dead_letters(&mut self, position: u64) {
         let Some(letters) = self.dead_letters.remove(&position) else {
             return;
@@ -81,8 +82,7 @@ impl Index {
     }
 
     /// Returns the dead letters of an event that were not replayed yet. A replay creates a new event, which may fail
-    /// too. The dead letters of such replays are included, as [`Letters::unsettled`](crate::port::Letters::unsettled)
-    /// promises.
+    /// too. The dead letters of such replays are included.
     pub(in crate::wal) fn unreplayed_letters(&self, position: u64) -> Vec<LetterId> {
         // One pass finds all replays of replays, because a replay has a higher position than its original.
         let mut related_positions = BTreeSet::from([position]);

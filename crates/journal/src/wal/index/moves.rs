@@ -5,7 +5,7 @@ use crate::wal::format::EntryLocation;
 use base::SpecDigest;
 
 impl Index {
-    /// Updates an unfinished event's location after trimming has copied it. Does nothing unless it is still at `from`.
+    /// Updates an unfinished event's location after compaction copies it. Does nothing unless it is still at `from`.
     pub(in crate::wal) fn move_record(
         &mut self,
         ingestor_id: u32,
@@ -19,7 +19,7 @@ impl Index {
         }
     }
 
-    /// Updates an idempotency key's location after trimming has copied it. Does nothing unless it is still at `from`.
+    /// Updates an idempotency key's location after compaction copies it. Does nothing unless it is still at `from`.
     pub(in crate::wal) fn move_key(
         &mut self,
         position: u64,
@@ -34,7 +34,7 @@ impl Index {
         }
     }
 
-    /// Updates the location of an event's dead letters after trimming has copied them, if they are still at `from`.
+    /// Updates the location of an event's dead letters after compaction copies them, if they are still at `from`.
     pub(in crate::wal) fn move_dead_letters(
         &mut self,
         position: u64,
@@ -52,7 +52,7 @@ impl Index {
         self.add_live(to.segment, to.len);
     }
 
-    /// Updates a decision spec's location after trimming has copied it. Does nothing unless it is still at `from`.
+    /// Updates a decision spec's location after compaction copies it. Does nothing unless it is still at `from`.
     pub(in crate::wal) fn move_spec(
         &mut self,
         digest: &SpecDigest,

@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use crate::wal::format::EntryLocation;
 use base::Millis;
 
-/// An event that no core has finished yet. It has 32 bytes: a full journal of 1 KiB events has eight million of
-/// them, which take 256 MiB.
+/// An unfinished event. It has 32 bytes: the eight million of a journal full of 1 KiB events take 256 MiB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::wal) struct QueuedEvent {
     pub(in crate::wal) position: u64,
@@ -22,15 +21,13 @@ impl QueuedEvent {
     }
 }
 
-/// Queue of one Ingestor's unfinished events. Calls near the front take constant time on average, and calls
-/// elsewhere O(log n). Only [`Queue::sort_after_recovery`] takes longer.
+/// One Ingestor's unfinished events. Calls take amortized O(1) near the front, else O(log n); only sorting takes more.
 #[derive(Debug, Default)]
 pub(in crate::wal) struct Queue {
     /// Events in the order of their positions. Some are finished, but never the first one.
     slots: VecDeque<QueuedEvent>,
     unfinished_count: usize,
-    /// Events that are met out of order while the journal is read at start, because they were written again to free
-    /// disk space. Empty otherwise.
+    /// Events that recovery has met out of order, because compaction had copied them. Empty otherwise.
     out_of_order: BTreeMap<u64, QueuedEvent>,
     /// Time at which the oldest event of the queue was accepted. `None`: it must be computed from all events again.
     cached_oldest: Option<Millis>,
@@ -134,8 +131,7 @@ impl Queue {
         self.slots.range(from..).filter(|slot| !slot.is_finished())
     }
 
-    /// Returns when the oldest event of the queue was accepted. This need not be the first event: a replayed one
-    /// may be older than those before it.
+    /// Returns when the oldest queued event was accepted. A replayed event may be older than those before it.
     pub(in crate::wal) fn oldest_accepted_at(&mut self) -> Option<Millis> {
         if self.cached_oldest.is_none() {
             self.cached_oldest = self.iter_after(None).map(|slot| slot.accepted_at).min();
@@ -143,8 +139,7 @@ impl Queue {
         self.cached_oldest
     }
 
-    /// Sorts the queue of unfinished events by position, once the journal has been read at start. Some old events
-    /// are read after newer ones, because they were copied into a newer file to free disk space.
+    /// Sorts the queue by position after recovery, which reads compaction's copies of old events after newer events.
     pub(in crate::wal) fn sort_after_recovery(&mut self) {
         if self.out_of_order.is_empty() {
             return;

@@ -39,7 +39,8 @@ impl Index {
         spec_id
     }
 
-    /// Returns the id of a decision spec: its index in `specs`. Adds a placeholder without text if the spec is unknown.
+    /// Returns the index in `specs` of a decision spec (a version of an Ingestor's mapping). An unknown spec gets a
+    /// placeholder that never expires (`i64::MAX`). [`Index::put_spec`] fills in its text, Ingestor and time.
     fn intern_spec(&mut self, digest: SpecDigest) -> u32 {
         if let Some(spec_id) = self.spec_id(&digest) {
             return spec_id;

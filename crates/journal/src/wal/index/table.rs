@@ -5,9 +5,8 @@ use std::array;
 
 use hashbrown::HashTable;
 
-/// Number of shards of a hash table. Each one grows at another time, so that an insertion never rehashes the whole
-/// table. In a full index of a million idempotency keys a shard holds some 3,900, and rehashing it takes about a
-/// millisecond at most.
+/// Number of shards. Each grows at another time, so that an insertion never rehashes the whole table. With a million
+/// idempotency keys a shard holds some 3,900, and rehashing it takes about a millisecond at most.
 const SHARDS: usize = 256;
 
 /// A hash table of indexes into a list, in [`SHARDS`] shards. The caller computes the hashes, as for [`HashTable`].
@@ -29,8 +28,7 @@ impl ShardedTable {
         self.len
     }
 
-    /// Returns the shard of the hash table to which a hash belongs. The shard is chosen by bits in the middle of the
-    /// hash, because within a shard the lowest bits and the highest seven are used.
+    /// Returns a hash's shard. The middle bits choose it, because a shard uses the lowest bits and the highest seven.
     fn shard_index(hash: u64) -> usize {
         usize::try_from(hash >> 40).unwrap_or_default() % SHARDS
     }
@@ -42,8 +40,8 @@ impl ShardedTable {
             .copied()
     }
 
-    /// Adds the index of a list's element that is not in the table yet. `rehash` returns the hash of the element with a
-    /// given index, for when the table grows.
+    /// Inserts `index`, a position in the caller's own list, under `hash`. The table must not contain it already.
+    /// `rehash` returns the hash for a stored index when the table grows.
     pub(super) fn insert(&mut self, hash: u64, index: u32, rehash: impl Fn(&u32) -> u64) {
         if let Some(shard) = self.shards.get_mut(Self::shard_index(hash)) {
             shard.insert_unique(hash, index, rehash);

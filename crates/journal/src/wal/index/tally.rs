@@ -34,8 +34,7 @@ impl Index {
         kept.map(|ingestor| (ingestor.uid.clone(), ingestor.current_tally()))
     }
 
-    /// Returns the event counts of Ingestors that changed since a cursor was given, and the next cursor, for
-    /// [`Endpoints::tallies_since`](crate::port::Endpoints::tallies_since).
+    /// Returns the next cursor, and the event counts of the Ingestors that changed since `cursor`.
     pub(in crate::wal) fn tallies_since(
         &mut self,
         cursor: Cursor,
@@ -67,8 +66,7 @@ pub(super) fn count_outcome(tally: &mut Tally, outcome: End, items: &Items) {
     tally.items.dead_lettered += u64::from(items.dead_lettered);
 }
 
-/// Restores the invariant `accepted = outcomes + damaged + backlog` after the disk lost entries. Returns the number of
-/// missing events, which count as `damaged`.
+/// Restores `accepted = outcomes + damaged + backlog` after a data loss. Returns how many events it adds to `damaged`.
 pub(super) fn reconcile_after_loss(tally: &mut Tally, backlog: u64) -> u64 {
     let accepted = tally.requests + tally.replays;
     let outcomes = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;

@@ -1,5 +1,4 @@
-//! Groups the Ingestors by tenant, the namespace that their decision specs name. The journal's limits can then hold
-//! for a whole tenant, however many Ingestors it has.
+//! Groups Ingestors by tenant (the namespace in their decision specs), so that limits can hold for a whole tenant.
 
 use std::{collections::HashMap, sync::Arc};
 

@@ -7,8 +7,7 @@ use crate::wal::{
 };
 use base::{Millis, SpecDigest};
 
-/// Applies an entry of the journal to the index. Returns `None` if its checksum is right but its content can't be
-/// understood.
+/// Applies one journal entry to the index during recovery. `None`: the checksum is right, but decoding failed.
 pub(super) fn apply_entry(
     index: &mut Index,
     header: &EntryHeader,
@@ -42,6 +41,7 @@ pub(super) fn apply_entry(
             let ingestor_id = index.intern_uid(ingestor);
             let digest = SpecDigest::of(text);
             index.put_spec(ingestor_id, digest, text.into(), location, now);
+            // A spec entry has no position. The field is a flag instead: whether the spec becomes the current one.
             if header.position == SPEC_IN_FORCE {
                 index.set_current_spec(ingestor_id, Some(digest), now);
             }
@@ -88,13 +88,12 @@ pub(super) fn apply_entry(
     Some(())
 }
 
-/// Marks an entry with settings of an Ingestor (a decision spec) that apply to its new events from then on. The
-/// mark is in the field `position` of the entry's header, which such an entry doesn't need otherwise. If the entry
-/// is written again to free disk space, the copy has 0 there, because newer settings may apply by then.
+/// Value of the otherwise unused `position` in the header of a spec entry that becomes the Ingestor's current spec. A
+/// copy that compaction makes has 0 there, because a newer spec may apply by then.
 pub(in crate::wal) const SPEC_IN_FORCE: u64 = 1;
 
-/// Applies an entry with an event's dead letters during recovery. Also applies the event's outcome, unless the entry is
-/// a copy that trimming made (it has no epoch).
+/// Applies an entry with an event's dead letters during recovery. Also applies the event's outcome, unless the entry
+/// has no epoch: then it is compaction's copy of an entry that was counted. `None`: the event can't be decoded.
 fn apply_dead_letters(
     index: &mut Index,
     position: u64,

@@ -1,5 +1,4 @@
-//! Decides whether an event may be added to the next group commit, by its decision spec, its idempotency key, its
-//! dead letter and the room that is left in the journal.
+//! Decides whether an event may join the next group commit, by its spec, idempotency key, dead letter and the room.
 
 use std::{cell::Cell, sync::Arc};
 
@@ -54,7 +53,7 @@ pub(in crate::wal) enum Admission {
 
 impl EncodedEvent {
     /// Encodes an event with `headers` instead of its own, so that a request's headers needn't be copied into the event
-    /// first. With `force`, the replay of an already replayed dead letter is allowed.
+    /// first. With `may_replay_again`, the event may replay a dead letter that was replayed before.
     pub(in crate::wal) fn new<'a>(
         event: &Event,
         headers: impl Headers<'a>,

@@ -45,8 +45,7 @@ impl WalSubscription {
         .await
     }
 
-    /// Calls `stage` to add outcomes to the next group commit, and waits until they are durable. Retries a fenced
-    /// commit if this core still holds the bucket: it has then claimed the bucket again under a higher epoch.
+    /// Calls `try_stage` to add outcomes of events to the next group commit, and waits until they are durable.
     async fn stage_and_wait(
         &self,
         ingestor: &IngestorUid,
@@ -57,6 +56,7 @@ impl WalSubscription {
             match stage()? {
                 Staging::Nothing => return Ok(()),
                 Staging::Staged(answer) => match answer.await.map_err(dropped_error)? {
+                    // The epoch was stale, but this core has since claimed the bucket under a higher one: retry.
                     Err(SubscriptionError::Fenced(_))
                         if self.epoch(Bucket::of(ingestor)).is_some() => {}
                     result => return result,
@@ -67,7 +67,8 @@ impl WalSubscription {
         }
     }
 
-    /// Adds the outcomes of processed events to the next group commit, unless the journal has one for them already.
+    /// Adds the outcomes of events that have none yet to the next group commit (batched disk write), as one `Commit`
+    /// entry, which has no position (0). `RetryAfter`: another outcome of one of the events is being written.
     fn stage_outcomes(
         &self,
         ingestor: &IngestorUid,
@@ -105,7 +106,8 @@ impl WalSubscription {
         Ok(Staging::Staged(answer))
     }
 
-    /// Stores the outcome of one event, its dead letters and the event itself as one entry.
+    /// Stores the outcome of one event, its dead letters and the event itself as one entry. Succeeds without storing
+    /// anything if the Ingestor is unknown, the event is no longer queued, or the event is damaged on disk.
     async fn commit_dead_letters(
         &self,
         ingestor: &IngestorUid,
@@ -138,8 +140,8 @@ impl WalSubscription {
         self.stage_and_wait(ingestor, stage).await
     }
 
-    /// Adds an outcome with its dead letters and the encoded `event` to the next group commit, unless the event has an
-    /// outcome already.
+    /// Adds an event's outcome, its dead letters and the encoded `event` to the next group commit (batched disk write),
+    /// unless the event has an outcome already. Each dead letter is stored as not yet replayed (`false`).
     fn stage_dead_letters(
         &self,
         ingestor: &IngestorUid,

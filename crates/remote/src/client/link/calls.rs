@@ -36,6 +36,7 @@ impl Connection {
                 return Err(SubscriptionError::Unreachable(why));
             };
             let call = state.pending_calls.register(reply, fetch);
+            // The send queue is full if the gateway has stopped reading.
             if !outbox.try_push(make_request(call)) {
                 state.pending_calls.forget(call);
                 let why = "the gateway takes nothing".to_owned();
@@ -79,7 +80,8 @@ impl Connection {
         }
     }
 
-    /// Claims buckets at the gateway, and returns the refused claims.
+    /// Asks the gateway to register this core as the owner of these buckets (shards). Returns the refusals, each with
+    /// the bucket's actual owner. Fails if the response neither grants (`held`) nor refuses one of the buckets.
     pub(super) async fn claim(&self, claims: Vec<Claim>) -> Result<Vec<Fenced>, SubscriptionError> {
         let _permit = self.call_permits.acquire().await.ok();
         let answer = self.call(None, |call| {

@@ -21,11 +21,10 @@ use journal::{Fenced, SubscriptionError};
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) held_buckets: BTreeMap<Bucket, Epoch>,
-    /// Buckets that other cores own, with their owners, as far as the gateway has reported them.
+    /// Buckets that this core has released, or that the gateway has reported as owned by others, with their owners.
     pub(super) owned_by_others: BTreeMap<Bucket, Fenced>,
     pub(super) lost_buckets: VecDeque<Fenced>,
-    /// Ingestors with new events that the core hasn't been told about yet. It is told about an Ingestor only when
-    /// the gateway has confirmed it as the owner of the Ingestor's bucket.
+    /// Ingestors with new events that the core wasn't told of yet. It is told once the gateway has confirmed its claim.
     pub(super) ready_ingestors: BTreeSet<IngestorUid>,
     pub(super) pending_calls: PendingCalls,
     /// Queue of messages to the gateway. `None`: there is no connection on which it has confirmed the core's buckets.
@@ -36,8 +35,8 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Applies the gateway's answer to a claim of buckets. Granted buckets that the core no longer wants are released
-    /// again. Answers must be processed in the order in which the gateway sends them.
+    /// Applies the gateway's response to the claim of buckets with the request id `call`. Granted buckets that the core
+    /// no longer wants are released again. Responses must be processed in the order in which the gateway sends them.
     pub(super) fn handle_claimed(
         &mut self,
         claimed: pb::Claimed,
@@ -46,8 +45,9 @@ impl State {
         let held = codec::parse_claims(claimed.held)?;
         let refused = claimed.refused.into_iter().map(codec::parse_fenced);
         let refused: Vec<Fenced> = refused.collect::<Result<_, _>>()?;
-        // `reclaim` is the call that claims the held buckets again after a reconnect.
+        // `reclaim` is the request that restores the claims after a reconnect. Its response activates the new `outbox`.
         let reclaim = self.reclaim.take_if(|(call, _)| *call == claimed.call);
+        // Only a claim whose caller still waits may add buckets. Any other merely confirms those that are held.
         let is_new_claim = reclaim.is_none() && self.pending_calls.is_pending(claimed.call);
         let mut unwanted = Vec::new();
         for claim in &held {
@@ -83,9 +83,8 @@ impl State {
         Ok(())
     }
 
-    /// Records that another core has taken over a bucket. If the gateway names this same core as the owner, but
-    /// with a higher epoch, the core has only missed the answer to an earlier request. It then asks for the bucket
-    /// again, at that epoch.
+    /// Records that another core has taken over a bucket. If the gateway names this same core, at a higher epoch, the
+    /// core has only missed an earlier answer. It then claims the bucket again, at that epoch.
     pub(super) fn handle_lost(&mut self, fenced: Fenced, holder: &Holder) {
         if fenced.holder == *holder
             && let Some(outbox) = &self.outbox
@@ -106,9 +105,8 @@ impl State {
         }
     }
 
-    /// Refuses a request about an Ingestor if another core is known to own the Ingestor's bucket. The gateway might
-    /// accept the request, because it may not know yet that this core has given up the bucket. In all other cases
-    /// the gateway decides.
+    /// Refuses a request about an Ingestor whose bucket this core is known to have lost or released. The gateway might
+    /// accept it, because it may not know of the release yet. In all other cases the gateway decides.
     pub(super) fn ensure_not_lost(&self, ingestor: &IngestorUid) -> Result<(), SubscriptionError> {
         let bucket = Bucket::of(ingestor);
         match self.owned_by_others.get(&bucket) {
@@ -117,8 +115,7 @@ impl State {
         }
     }
 
-    /// Returns the next result for `ready`: a lost bucket as an error, or else the Ingestors with new events in the
-    /// core's buckets. `None`: there is nothing to report.
+    /// Returns a lost bucket as an error, or else the owned Ingestors with new events. `None`: nothing to report.
     pub(super) fn take_ready(&mut self) -> Option<Result<Vec<IngestorUid>, SubscriptionError>> {
         if let Some(fenced) = self.lost_buckets.pop_front() {
             return Some(Err(fenced.into()));

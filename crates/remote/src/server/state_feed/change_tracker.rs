@@ -1,5 +1,4 @@
-//! Tracks one value of each Ingestor, its event counts or its state, and which values each watching core has been
-//! sent. Does no I/O.
+//! Tracks each Ingestor's event counts or state, and which of them each watching core has been sent. Does no I/O.
 
 use std::collections::{HashMap, HashSet};
 
@@ -30,8 +29,8 @@ pub(super) struct WatcherPosition {
 }
 
 impl<T: PartialEq> ChangeTracker<T> {
-    /// Applies changes to the tracked values. A value of `None` removes its Ingestor. `Since::All` means that the
-    /// changes are unknown, so all values are read with `read_all` and compared.
+    /// Applies changes to the tracked values. `These` lists them, and a value of `None` removes its Ingestor. `All`
+    /// means that any value may have changed, so all are read with `read_all` and compared.
     pub(super) fn update(
         &mut self,
         changed: Since<(IngestorUid, Option<T>)>,
@@ -70,8 +69,7 @@ impl<T: PartialEq> ChangeTracker<T> {
         }
     }
 
-    /// Returns what a watching core has not been sent yet, and advances its `position`. The first list has the new or
-    /// changed values, and the second the Ingestors that are gone.
+    /// Returns the changed values and the removed Ingestors that a core wasn't sent yet, and advances its `position`.
     pub(super) fn unsent(
         &mut self,
         position: &mut WatcherPosition,
