@@ -8,20 +8,17 @@ use std::{borrow::Cow, sync::Arc};
 
 use crate::value::Value;
 
-/// Maximum units of work for one expression, which take some 30 ms. A Kubernetes API server has the same limit for
-/// one expression (`PerCallLimit`).
+/// Maximum units of work for one expression (some 30 ms), equal to `PerCallLimit` of a Kubernetes API server.
 pub(super) const PER_EXPRESSION: u64 = 1_000_000;
 
-/// Maximum units of work for all expressions of one event, which take some 300 ms. A Kubernetes API server has the
-/// same limit for one object (`RuntimeCELCostBudget`). A thousand items with ten expressions of a hundred
-/// operations each need a tenth of it.
+/// Maximum units of work for one event (some 300 ms), equal to an API server's `RuntimeCELCostBudget` for one object. A
+/// thousand items with ten expressions of a hundred operations each need a tenth of it.
 pub(super) const PER_EVENT: u64 = 10_000_000;
 
 /// Reason why a CEL expression gave no value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    /// The expression or event has used up its units of work. Unlike [`Fault::Error`], this always fails the whole
-    /// expression.
+    /// The expression or event has no units of work left. Unlike [`Fault::Error`], this always fails the expression.
     #[error("it needs more than {} operations on this event; simplify it", .0)]
     Budget(u64),
     /// An operation failed. `||` and `&&` ignore this if another term decides their result.
@@ -35,19 +32,16 @@ impl Fault {
     }
 }
 
-/// Number of decoded JSON texts that are cached for one event. Usually, many expressions of an Ingestor decode the
-/// same text, and seldom two different ones.
+/// Number of decoded JSON texts cached for one event. Expressions mostly decode the same text, and seldom two.
 const JSON_CACHE_ENTRIES: usize = 2;
 
-/// Units of work that the CEL expressions of one event may still use, and a cache of the JSON texts that they have
-/// decoded.
+/// Units of work left for the CEL expressions of one event, and a cache of the JSON texts that they have decoded.
 #[derive(Clone, Debug)]
 pub struct Budget {
     event_units_left: u64,
     expr_units_left: u64,
-    /// Texts of this event that expressions have read as JSON, with the resulting values, so that none is read
-    /// twice. A text is recognised by its memory address. This list keeps the text in memory, so that no other one
-    /// can get the same address.
+    /// JSON texts of this event with their decoded values, so that none is decoded twice. The key is a text's memory
+    /// address. This list keeps the text alive, so that no other one can get the same address.
     json_cache: Vec<(Arc<str>, Value)>,
 }
 
@@ -68,8 +62,7 @@ impl Budget {
         }
     }
 
-    /// Creates a separate limit of work for writing one value as JSON. This work doesn't count towards the limit
-    /// for the CEL expressions of an event.
+    /// Creates the budget for writing one value as JSON, which is separate from that of the event's CEL expressions.
     #[must_use]
     pub const fn for_output() -> Self {
         Self {
@@ -90,8 +83,7 @@ impl Budget {
         cached.find_map(|(cached, value)| Arc::ptr_eq(cached, text).then_some(value))
     }
 
-    /// Caches the value of a JSON text that an expression has decoded. If the cache is full, this replaces the
-    /// oldest entry.
+    /// Caches the value of a JSON text that an expression has decoded. A full cache drops its oldest entry.
     pub(super) fn cache_json(&mut self, text: &Arc<str>, value: &Value) {
         if self.json_cache.len() == JSON_CACHE_ENTRIES {
             self.json_cache.remove(0);

@@ -19,8 +19,7 @@ pub(super) fn unescape(content: &str, is_bytes: bool) -> Result<Vec<u8>, SyntaxE
     Ok(out)
 }
 
-/// Appends the bytes for one escape of a CEL literal, such as `n` or `u00e9` without the backslash. Returns the
-/// escape's length.
+/// Appends the bytes for one escape of a CEL literal, such as `n` or `u00e9` (no backslash). Returns its length.
 fn unescape_one(escape: &str, is_bytes: bool, out: &mut Vec<u8>) -> Result<usize, String> {
     let Some(first) = escape.chars().next() else {
         return Err("a backslash at the end of a text".to_owned());

@@ -1,5 +1,4 @@
-//! Evaluates the syntax tree of a CEL expression. The work of each step is taken from the budget before the step is
-//! done.
+//! Evaluates the syntax tree of a CEL expression. Each step is charged to the budget before it runs.
 
 mod fold;
 
@@ -15,8 +14,7 @@ use super::{
 
 type EvalResult = Result<Value, Fault>;
 
-/// Evaluates the syntax tree of a CEL expression. `locals` has the values of the additional names that the parser
-/// was given, in the same order.
+/// Evaluates a CEL syntax tree. `locals` has the values of the extra names that the parser was given, in order.
 pub(super) fn evaluate(
     tree: &Node,
     inputs: &Inputs,
@@ -351,8 +349,7 @@ pub(super) fn compare_values(a: &Value, b: &Value, budget: &mut Budget) -> Resul
     })
 }
 
-/// Returns whether two values are equal. Numbers are compared by value; other values of different types are not
-/// equal.
+/// Returns whether two values are equal. Numbers are compared by value; other values must have the same type.
 pub(super) fn equal(a: &Value, b: &Value, budget: &mut Budget) -> Result<bool, Fault> {
     budget.charge(1)?;
     match (a, b) {

@@ -35,8 +35,7 @@ pub(super) enum CallStyle {
     Method,
 }
 
-/// A function that CEL expressions can call. `min_args` and `max_args` bound the number of its arguments, which includes
-/// the receiver.
+/// A function that CEL expressions can call. `min_args` and `max_args` count the receiver as an argument.
 struct FunctionDef {
     name: &'static str,
     is_global: bool,
@@ -58,8 +57,7 @@ const fn global(name: &'static str, min: usize, max: usize, run: Implementation)
     }
 }
 
-/// Creates the table entry of a function that is called on a receiver, `x.name()`. `min` and `max` include the
-/// receiver.
+/// Creates the table entry of a method, `x.name()`. The argument counts `min` and `max` include the receiver.
 const fn method(name: &'static str, min: usize, max: usize, run: Implementation) -> FunctionDef {
     FunctionDef {
         name,
@@ -83,8 +81,7 @@ const TABLES: [&[FunctionDef]; 9] = [
     time::TABLE,
 ];
 
-/// The function that a call in an expression names. It was checked before that the function exists, and takes the
-/// call's number of arguments.
+/// The function that a call in an expression names. It is known to exist and to take the call's number of arguments.
 #[derive(Clone, Copy)]
 pub(super) struct Function {
     name: &'static str,

@@ -25,7 +25,7 @@ struct Limits {
 }
 
 impl Limits {
-    /// Enters an array or object, and fails if the nesting gets too deep. The caller must call [`Self::leave`] later.
+    /// Enters an array or object, and fails if the nesting gets too deep. [`Self::leave_level`] must follow.
     fn enter_level(&mut self) -> Result<(), &'static str> {
         let left = self.depth_left.checked_sub(1);
         self.depth_left = left.ok_or("more arrays and objects within each other than are read")?;
@@ -77,8 +77,7 @@ pub fn check_json(text: &str, depth: usize, values: usize) -> serde_json::Result
     )
 }
 
-/// Decodes a JSON text within the budget of an expression. Each value costs one unit, in addition to reading the
-/// text.
+/// Decodes a JSON text within the budget of an expression. Besides the cost of the text, each value costs one unit.
 pub(super) fn decode(text: &str, budget: &mut Budget) -> Result<Value, Fault> {
     budget.charge_bytes(text.len())?;
     let max_values = budget.remaining();
@@ -115,6 +114,8 @@ fn read<M: JsonSink>(text: &str, limits: &mut Limits, sink: M) -> serde_json::Re
     })
 }
 
+/// Parses standard JSON, without tolerating senders' mistakes. Each value and nesting level counts against `limits`.
+/// `sink` builds the parsed value, or discards it if the text is only checked.
 fn read_strict<M: JsonSink>(
     text: &str,
     limits: &mut Limits,

@@ -189,8 +189,7 @@ impl<'a> Lexer<'a> {
         Ok(kind)
     }
 
-    /// Reads a CEL string or bytes literal with its prefix, such as `b'…'`. Returns `None` if the next token is no
-    /// such literal.
+    /// Reads a CEL string or bytes literal with its prefix, such as `b'…'`. `None`: the next token is something else.
     fn read_string_literal(&mut self) -> Result<Option<Kind>, SyntaxError> {
         let start = self.offset;
         let rest = self.rest();

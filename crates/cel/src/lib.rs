@@ -41,8 +41,7 @@ pub use lookups::Lookup;
 pub use types::{Schema, Type};
 pub use value::{Key, Map, Value, exact_i64};
 
-/// Maximum length of an expression in bytes, the same as in `api::limits`. The longest expression in the files of
-/// `examples/` has some 200 bytes.
+/// Maximum length of an expression in bytes, as in `api::limits`. The longest one in `examples/` has some 200 bytes.
 pub const MAX_LENGTH: usize = 4_096;
 
 /// A variable that expressions may name.
@@ -67,8 +66,7 @@ pub enum Variable {
     /// `event`: the Observation that is being made of the event. Expressions of filters can use it, and so can the
     /// fingerprint by which duplicates are found.
     Event,
-    /// `object`: the Kubernetes object that a remediation has changed. The expression that checks whether the
-    /// change has helped can use it.
+    /// `object`: the Kubernetes object that a remediation has changed, for the check whether the change has helped.
     Object,
     /// `self`: the value that a rule of a `CustomResourceDefinition` checks.
     This,
@@ -175,6 +173,8 @@ impl Scope {
         format!("{name:?} is not declared; there are {}", names.join(", "))
     }
 
+    /// Returns the compile error for a variable that this scope lacks. `item` is available only if the Ingestor sets
+    /// `explode` (which splits an event into items), and not in the `explode` expression itself.
     fn out_of_scope_message(self, variable: Variable) -> String {
         match variable {
             Variable::Item => "\"item\" is only there where `explode` is set, and not in it".into(),
@@ -249,8 +249,7 @@ impl Program {
         self.uses
     }
 
-    /// Evaluates the expression, within the limit for one expression and what `budget` has left for
-    /// the event.
+    /// Evaluates the expression, within the limit for one expression and what `budget` has left for the event.
     ///
     /// # Errors
     /// An operation of the expression failed, or the budget is spent.

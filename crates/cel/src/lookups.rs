@@ -1,5 +1,4 @@
-//! Finds the fields that a CEL expression asks for by fixed names, so that a field that no event can have is
-//! noticed before any event comes.
+//! Finds the constant field paths that a CEL expression reads, so that impossible ones are noticed before any event.
 
 use std::sync::Arc;
 
@@ -23,11 +22,11 @@ pub struct Lookup {
 }
 
 impl Program {
-    /// Returns every access of the expression to a part of a variable by fixed names, such as
-    /// `headers['x-github-event']`.
+    /// Returns the constant field or index paths that the expression reads, such as `body.a` or `headers['x-id']`.
     #[must_use]
     pub fn lookups(&self) -> Vec<Lookup> {
         let mut lookups = Vec::new();
+        // The root is required (`true`): if it fails, the whole expression fails.
         collect_lookups(&self.tree, true, &mut lookups);
         lookups
     }
@@ -68,6 +67,7 @@ const SCALAR_FUNCTIONS: [&str; 13] = [
 /// Returns whether this part of an expression surely gives no list. False means that it may give one.
 fn never_lists(node: &Node) -> bool {
     match &node.kind {
+        // `explode` reads null as an empty list, and an optional may hold a list.
         Kind::Const(value) => !matches!(value, Value::List(_) | Value::Null | Value::Optional(_)),
         Kind::Not(_)
         | Kind::Negate(_)

@@ -1,6 +1,5 @@
-//! Parses CEL's macros: the loops `all`, `exists`, `existsOne`, `map`, `filter`, `transformList` and
-//! `transformMap`, and `optMap` and `optFlatMap`. CEL has no other loops, and each runs over a value that exists
-//! already, so that an expression always ends.
+//! Parses CEL's macros: `optMap`, `optFlatMap`, and the loops `all`, `exists`, `existsOne`, `map`, `filter`,
+//! `transformList` and `transformMap`. CEL's only loops run over existing values, so an expression always ends.
 
 use std::sync::Arc;
 
@@ -17,7 +16,6 @@ pub(super) enum Macro {
     OptMap { flat: bool },
 }
 
-/// Returns the macro of this name.
 pub(super) fn from_name(name: &str) -> Option<Macro> {
     Some(match name {
         "all" => Macro::Fold(FoldKind::All),

@@ -10,9 +10,8 @@ use super::{
     tree::{Kind, Node, Operator},
 };
 
-/// Maximum depth of a CEL expression's syntax tree. The longest chain of fields in the files of `examples/` is
-/// eight deep. Parsing, evaluating and dropping a tree take less than 2 KiB of stack per level each, so that a
-/// thread's 2 MiB are far from full.
+/// Maximum depth of a CEL syntax tree. The longest chain of fields in `examples/` is eight deep. Parsing, evaluating
+/// and dropping each take under 2 KiB of stack per level, far from filling a thread's 2 MiB.
 pub(super) const MAX_DEPTH: usize = 96;
 
 /// Maximum number of nested brackets, with one level for the expression itself. CEL's conformance tests have 32.
@@ -20,8 +19,7 @@ const MAX_NESTING: usize = 40;
 
 type ParseResult = Result<Node, SyntaxError>;
 
-/// Parses an expression. `locals` are additional names, whose values are passed to `eval::evaluate` in the same
-/// order.
+/// Parses an expression. `locals` are extra names, whose values `eval::evaluate` takes in the same order.
 pub(super) fn parse(text: &str, scope: Scope, locals: Vec<Arc<str>>) -> ParseResult {
     let tokens = lexer::tokenize(text)?;
     let mut parser = Parser {

@@ -1,5 +1,4 @@
-//! Compiles and runs the regular expressions of CEL, which have RE2's syntax, within limits for their size and
-//! work.
+//! Compiles and runs CEL's regular expressions (RE2 syntax), within limits for their size and work.
 
 use regex::{Regex, RegexBuilder};
 
@@ -72,9 +71,8 @@ impl Pattern {
         Ok(self.regex.find(text).map_or("", |found| found.as_str()))
     }
 
-    /// Returns up to `limit` matches of the regular expression in a text. To find the next match, it may have to
-    /// read the text to its end (as with `.*[^a]|a`), so each match takes the cost of the whole rest of the text
-    /// from `budget`.
+    /// Returns up to `limit` matches of the regular expression in a text. Each match charges the whole rest of the text
+    /// to `budget`, because a search may have to read to the end (as with `.*[^a]|a`).
     pub(super) fn find_all<'t>(
         &self,
         text: &'t str,

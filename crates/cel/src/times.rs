@@ -14,12 +14,10 @@ use crate::functions::arithmetic;
 /// Maximum length of an RFC 3339 text in bytes: with nanoseconds and an offset.
 const RFC3339_LENGTH: usize = 35;
 
-/// Maximum length in bytes of a text that is read as a time: the output of JavaScript's `Date`, which has the
-/// zone's name.
+/// Maximum length in bytes of a text that is read as a time: that of JavaScript's `Date`, with the zone's name.
 const MAX_TIME_BYTES: usize = 96;
 
-/// Time formats with the name of the month, for texts with single spaces: C's `ctime` and `date`, logs of web
-/// servers, JavaScript's `Date`.
+/// Time formats with a month name and single spaces: C's `ctime` and `date`, web server logs, JavaScript's `Date`.
 const MONTH_NAME_FORMATS: [&str; 4] = [
     "%a %b %d %H:%M:%S %Y",
     "%d/%b/%Y:%H:%M:%S %z",
@@ -27,8 +25,7 @@ const MONTH_NAME_FORMATS: [&str; 4] = [
     "%a %b %d %Y %H:%M:%S",
 ];
 
-/// Names of time zones that stand for one offset, with that offset in minutes. CST, IST, BST, PST, MST and others
-/// have several meanings, and are left out.
+/// Unambiguous zone abbreviations with their offsets in minutes. CST, IST, BST, PST, MST and others are ambiguous.
 const ZONES: [(&str, i64); 32] = [
     ("WET", 0),
     ("WEST", 60),
@@ -85,8 +82,7 @@ pub fn rfc3339(text: &str) -> Option<Timestamp> {
     has_shape.then(|| text.parse().ok()).flatten()
 }
 
-/// Reads a Unix time in seconds, milliseconds, microseconds or nanoseconds: the first of these that
-/// gives a year before 5138.
+/// Reads a Unix time in seconds, milli-, micro- or nanoseconds: the first of these that gives a year before 5138.
 #[must_use]
 pub fn unix(number: f64) -> Option<Timestamp> {
     const FAR: f64 = 1e11;
@@ -100,8 +96,7 @@ pub fn unix(number: f64) -> Option<Timestamp> {
     Timestamp::from_millisecond(millis).ok()
 }
 
-/// Returns whether a time stands for "not set": year 1 in Go and .NET, and the beginning of 1970 where times are
-/// numbers.
+/// Returns whether a time stands for "not set": year 1 in Go and .NET, or the Unix epoch where times are numbers.
 #[must_use]
 pub fn is_unset(at: Timestamp) -> bool {
     // All of year 1 counts as unset, because a zone's offset may shift Go's zero time.
@@ -129,8 +124,8 @@ pub fn parse_common(text: &str) -> Option<Timestamp> {
         .or_else(|| parse_with_month_name(text))
 }
 
-/// Reads a time as [`text`] does, and also dates with slashes or dots, .NET's `/Date(…)/`, and times with the name
-/// of a zone.
+/// Parses a time as [`parse_common`] does (RFC 3339, RFC 2822, Unix time and others), and also dates with slashes or
+/// dots, .NET's `/Date(…)/`, and zone abbreviations such as `CET`. `Ok(None)`: the text is no time.
 ///
 /// # Errors
 /// The name of the time zone has several meanings, or none that is known.
@@ -160,8 +155,7 @@ pub fn parse_any(input: &str) -> Result<Option<Timestamp>, UnclearZone> {
     Ok(Timestamp::from_second(local.as_second() - minutes * 60).ok())
 }
 
-/// Reads the part of .NET's `/Date(1797757687123+0100)/` in parentheses: milliseconds in UTC. The offset is that of
-/// the sender's clock, and is ignored.
+/// Reads the inner part of .NET's `/Date(1797757687123+0100)/`: milliseconds in UTC. The sender's offset is ignored.
 fn parse_dotnet(inner: &str) -> Option<Timestamp> {
     let inner = inner.strip_suffix(")/")?;
     let offset = inner.rfind(['+', '-']).filter(|at| *at > 0);
@@ -186,7 +180,8 @@ fn normalize_date(input: &str) -> Cow<'_, str> {
     format!("{year}-{month:0>2}-{day:0>2}{separator}{padding}{time}").into()
 }
 
-/// Returns the name of the time zone behind the time of day. Returns `None` if the text also has an offset.
+/// Returns the zone abbreviation, such as `CET`, that follows the time of day. Returns `None` if the text has a numeric
+/// offset, or names UTC or GMT, which need no conversion.
 fn zone_name(input: &str) -> Option<&str> {
     let mut words = input.split_whitespace();
     let time = words.find(|word| word.contains(':'))?;

@@ -1,5 +1,4 @@
-//! Defines the syntax tree of a CEL expression that is ready to be evaluated: names are resolved, constants are
-//! values, and patterns are compiled.
+//! Defines a CEL syntax tree that is ready to run: names are resolved, constants are values, patterns are compiled.
 
 use std::{fmt, sync::Arc};
 
@@ -18,8 +17,7 @@ pub(super) enum Kind {
     Const(Value),
     /// A variable of the event, such as `body`.
     Variable(super::Variable),
-    /// A loop variable of a macro such as `filter`. `slot` is its index among the loop variables that exist at this
-    /// place in the expression.
+    /// A loop variable of a macro such as `filter`. `slot` is its index among the loop variables in scope.
     Local {
         slot: usize,
         name: Arc<str>,
@@ -141,8 +139,7 @@ impl Operator {
     }
 }
 
-/// Writes the path to a value as the user wrote it, such as `body.items[0]`, for error messages. Other operations,
-/// such as calls, are written as `(…)`.
+/// Writes a path as the user wrote it, such as `body.items[0]`, for errors. Calls and other operations become `(…)`.
 impl fmt::Display for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.kind {
@@ -162,8 +159,7 @@ impl fmt::Display for Node {
 }
 
 impl Node {
-    /// Calls `visit` with every variable that the expression uses, such as `body`, as often as it uses the
-    /// variable.
+    /// Calls `visit` for each use of a variable, such as `body`, in the expression.
     pub(super) fn visit_variables(&self, visit: &mut impl FnMut(super::Variable)) {
         if let Kind::Variable(variable) = &self.kind {
             visit(*variable);

@@ -49,8 +49,7 @@ impl Program {
         checker.infer(&self.tree)
     }
 
-    /// Returns the names of the fields that the expression reads of any variable in `scope`, or `None` if it may
-    /// read all of them.
+    /// Returns the names of the fields that the expression reads of any variable in `scope`. `None`: it may read all.
     #[must_use]
     pub fn fields(&self, scope: Scope) -> Option<BTreeSet<Arc<str>>> {
         let mut names = BTreeSet::new();
@@ -165,6 +164,7 @@ impl<S: Schema, V: Fn(Variable) -> Type<S>> Checker<S, V> {
     }
 }
 
+/// Returns the static type of a list's elements. It is known only if the list has a schema (`Described`).
 fn element_type<S: Schema>(operand: Type<S>) -> Type<S> {
     match operand {
         Type::Described(schema) => schema.element(),
@@ -172,7 +172,8 @@ fn element_type<S: Schema>(operand: Type<S>) -> Type<S> {
     }
 }
 
-/// Returns the type that an operator or function gives, whatever its operands are.
+/// Returns the static type of an operator's or function's result, whatever its operands are. The checker tracks only
+/// booleans: `Other` means surely not a boolean, and `Unknown` means any type.
 fn result_type<S>(kind: &Kind) -> Type<S> {
     match kind {
         Kind::Regex { operation, .. } if *operation == RegexOperation::Matches => Type::Bool,

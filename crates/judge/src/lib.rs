@@ -34,8 +34,8 @@ pub struct Step {
     pub verdict: Result<String, Problem>,
 }
 
-/// Makes all checks of the gateway that depend on the request alone, in the gateway's order, and returns each
-/// result.
+/// Runs the gateway's checks that depend on the request alone, in the gateway's order, and returns one `Step` (name and
+/// result) for each. The last step, "delivery", reports the id by which a redelivery is recognized.
 #[must_use]
 pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>) -> Vec<Step> {
     let unpacked = unpack_body(endpoint, request);
@@ -53,7 +53,7 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
             None
         }
     };
-    // A "wish" is a signed control message, such as the confirmation of an Amazon SNS subscription.
+    // `wish` recognizes a signed control message, such as the confirmation of an Amazon SNS subscription.
     if verifiers.iter().any(|entry| entry.wish(request).is_some()) {
         let message =
             "it is signed, and asks the gateway to confirm a subscription: it is no event";
@@ -61,6 +61,7 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
         return steps;
     }
     let body = unpacked_body.unwrap_or(request.body);
+    // A form may wrap the JSON in its field `payload`, and the sender may have signed only that.
     let form_payload = decide::body::wrapped(content_type, body);
     let other_bodies = [unpacked_body, form_payload.as_deref().map(str::as_bytes)];
     let verdict = verify_any_body(verifiers, request, &other_bodies);
@@ -79,9 +80,8 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
     steps
 }
 
-/// Verifies a request with the entries of `auth`. After a bad signature, it tries each of `other_bodies`, which the
-/// sender may have signed instead, such as the decompressed body. The error is that of the first entry whose signature
-/// the request has.
+/// Verifies a request with the entries of `auth`. After a bad signature, it tries `other_bodies` that the sender may
+/// have signed instead, such as the decompressed one. The error is that of the first entry whose signature is present.
 pub fn verify_any_body<'a>(
     verifiers: &[Verifier],
     request: &Request<'a>,
@@ -142,6 +142,7 @@ fn check_method(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Pr
     )))
 }
 
+/// Checks the body's size against the endpoint's `maxBodyBytes`. `Ok` has a text that shows both to the user.
 fn check_size(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Problem> {
     let (bytes, max) = (request.body.len(), endpoint.max_body);
     if bytes > max {

@@ -47,10 +47,10 @@ fn intended_expression(text: &str, scope: Scope) -> Option<String> {
     })
 }
 
-/// Returns whether a text is an expression that reads a field of the event.
+/// Returns whether a text compiles as a CEL expression that reads a field of the event's data, such as `body.kind`.
 fn reads_event(text: &str, scope: Scope) -> bool {
     let lookups = Program::compile(text, scope).map(|program| program.lookups());
-    // `source` and `now` have no fields.
+    // The variables `source` and `now` are scalars, so a text such as `source.github` is an ordinary constant.
     let has_fields = |variable| !matches!(variable, Variable::Source | Variable::Now);
     lookups.is_ok_and(|lookups| lookups.iter().any(|lookup| has_fields(lookup.variable)))
 }

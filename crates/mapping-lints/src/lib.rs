@@ -1,5 +1,4 @@
-//! Finds fields of valid Ingestors that can't work: expressions that read something that no event has, and settings
-//! that contradict each other.
+//! Finds fields of valid Ingestors that can't work: reads of data that no event has, and contradictory settings.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
@@ -38,7 +37,9 @@ pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
     };
     let mut findings = Vec::new();
     if let Some(text) = &spec.explode {
-        findings.extend(context.lint_expression("explode", text, true));
+        // `explode` splits an event into items, so no Observation is made if it fails.
+        let is_needed = true;
+        findings.extend(context.lint_expression("explode", text, is_needed));
         findings.extend(lint_explode(text));
     }
     let scope = match spec.explode {
@@ -54,9 +55,10 @@ pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
             findings.extend(context.lint_expression(&path, text, is_needed));
         }
     }
+    let is_needed = false;
     for (index, filter) in spec.filters.iter().enumerate() {
         let path = format!("filters[{index}].keepIf");
-        findings.extend(context.lint_expression(&path, &filter.keep_if, false));
+        findings.extend(context.lint_expression(&path, &filter.keep_if, is_needed));
     }
     for (index, text) in spec.dedup.fields.iter().enumerate() {
         let path = format!("dedup.fields[{index}]");
@@ -68,7 +70,7 @@ pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
                 why: unknown_detail(detail),
                 fatal: false,
             }),
-            None => findings.extend(context.lint_expression(&path, text, false)),
+            None => findings.extend(context.lint_expression(&path, text, is_needed)),
         }
     }
     findings.extend(lint_vocabulary("severity", &normalize.severity, |word| {
@@ -117,8 +119,8 @@ struct LintContext<'a> {
 }
 
 impl LintContext<'_> {
-    /// Returns a finding for each part of an expression that reads something that no event has. `is_needed`:
-    /// without the expression's result, no event becomes an Observation.
+    /// Returns a finding for each field access (`Lookup`) in a CEL expression that can't work for any event. A finding
+    /// is fatal if the expression must succeed for an Observation to be made, and fails without the field (`needed`).
     fn lint_expression(&self, path: &str, text: &str, is_needed: bool) -> Vec<Finding> {
         let scope = Scope::REQUEST.with(Variable::Item).with(Variable::Event);
         // An expression that doesn't compile is reported elsewhere, and gives no finding here.
@@ -186,7 +188,8 @@ impl LintContext<'_> {
         })
     }
 
-    /// Explains why `event.<name>` never exists, or never equals a string that the expression compares it with.
+    /// Explains why an access to `event.<name>` can't work: the field never exists, or never equals a string literal
+    /// that the expression compares it with (`lookup.compared`). `None`: the access may work.
     fn why_event_field_absent(&self, lookup: &Lookup, name: &str) -> Option<String> {
         let subfield = lookup.path.get(1);
         let why_never_equal = |canonical: fn(&str) -> Option<&'static str>| {
@@ -237,8 +240,7 @@ fn unknown_detail(name: &str) -> String {
     format!("normalize.details makes no {name}, so that no event has it")
 }
 
-/// Reports the string literals that the expression for `severity` or `category` (`name`) can return and that are no
-/// valid values of that field.
+/// Reports the string literals that the expression for `name` (`severity` or `category`) can return and are invalid.
 fn lint_vocabulary(name: &str, field: &Field, is_known: fn(&str) -> bool) -> Vec<Finding> {
     let program = field.expression.as_deref();
     let scope = Scope::REQUEST.with(Variable::Item);

@@ -121,8 +121,8 @@ fn lint_response_status(endpoint: &Endpoint) -> Option<Finding> {
     })
 }
 
-/// Returns a finding if the header that should identify deliveries is the same in many of them. All but the first
-/// would be refused.
+/// Returns a finding if the idempotency header (`replay.header`) has the same value in many deliveries, and so can't
+/// identify one. All but the first of them would be refused.
 fn lint_idempotency_header(endpoint: &Endpoint) -> Option<Finding> {
     let event_type_headers = SCHEMES.iter().filter_map(|scheme| scheme.about.event);
     let mut constant = event_type_headers.chain(CONSTANT_HEADERS);

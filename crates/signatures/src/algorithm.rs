@@ -47,8 +47,7 @@ pub enum Kind {
 }
 
 impl Algorithm {
-    /// Returns the algorithm for a token's `alg`, compared byte by byte. `Ed25519` is the newer name of `EdDSA`
-    /// with this curve (RFC 9864).
+    /// Returns the algorithm for a token's exact `alg`. `Ed25519` is the newer name of `EdDSA` here (RFC 9864).
     #[must_use]
     pub fn from_jose(name: &str) -> Option<Self> {
         if name == "Ed25519" {
@@ -59,8 +58,7 @@ impl Algorithm {
             .find(|algorithm| algorithm.jose() == name)
     }
 
-    /// Returns the algorithm's name in the `alg` of a request signature (RFC 9421). The RFC registers only these
-    /// six.
+    /// Returns the algorithm's name in the `alg` of a request signature (RFC 9421). The RFC registers only these six.
     #[must_use]
     pub const fn http(self) -> Option<&'static str> {
         match self {

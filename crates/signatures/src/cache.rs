@@ -1,5 +1,4 @@
-//! Remembers tokens and certificates that were found valid, by their digests, because a sender uses each of them
-//! many times.
+//! Caches the digests of valid tokens and certificates, because a sender uses each of them many times.
 
 use std::{collections::HashMap, fmt, sync::Arc};
 
@@ -19,6 +18,8 @@ type Generation<T> = HashMap<CacheKey, Arc<T>>;
 /// SHA-256 of a token or a certificate chain. The cache doesn't keep the originals.
 pub(crate) type CacheKey = [u8; 32];
 
+/// Returns the SHA-256 under which a verified token or certificate chain is cached. `parts` are hashed without
+/// separators: they are a single token, or DER certificates, which encode their own lengths.
 pub(crate) fn cache_key<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> CacheKey {
     let mut context = Context::new(&SHA256);
     for part in parts {

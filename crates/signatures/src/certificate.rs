@@ -19,12 +19,10 @@ use base::with_names;
 /// Maximum number of certificate authorities in a CA bundle. A rotation needs two, and a company has some ten.
 const MAX_AUTHORITIES: usize = 100;
 
-/// Maximum number of certificates that a client may send: its own, and those of three or four intermediate
-/// authorities.
+/// Maximum number of certificates that a client may send: its own, and three or four intermediate ones.
 const MAX_CHAIN_LENGTH: usize = 10;
 
-/// Names of which a client certificate must have at least one. If all lists are empty, every certificate is
-/// accepted.
+/// Names of which a client certificate must have at least one. If all lists are empty, any certificate matches.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Names {
     pub dns: Vec<String>,
@@ -64,6 +62,7 @@ struct Validity {
 }
 
 impl fmt::Debug for CertificateVerifier {
+    /// Writes the number of trusted CAs and the allowed subject alternative names. `Judge` is only this type's label.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -212,7 +211,7 @@ impl Names {
     }
 }
 
-/// Converts an error of the certificate library to the reason why the client certificate is refused.
+/// Converts a `webpki` error to the reason for refusing a client certificate. Any other error counts as untrusted.
 const fn to_rejection(error: &webpki::Error) -> CertificateError {
     use webpki::Error;
     if matches!(

@@ -1,5 +1,4 @@
-//! Parses and writes structured headers (RFC 9651), as far as signatures need them: dictionaries, lists, single
-//! values and their canonical text.
+//! Parses and writes the structured headers (RFC 9651) that signatures need: dictionaries, lists and single values.
 
 use std::fmt;
 
@@ -8,8 +7,7 @@ use base64::{
     engine::{GeneralPurpose, GeneralPurposeConfig, general_purpose::STANDARD},
 };
 
-/// Maximum number of entries in a structured header (RFC 9651), and in a list within it. A signature covers some
-/// ten components.
+/// Maximum number of entries in a structured header (RFC 9651) or inner list. A signature covers some ten components.
 const MAX_ENTRIES: usize = 64;
 
 /// Base64 that accepts missing padding, since other implementations may omit it (RFC 9651, 4.2.7).
@@ -47,8 +45,7 @@ pub(crate) enum Member {
     InnerList(Vec<Item>, Parameters),
 }
 
-/// Parses a header whose value is a dictionary, such as `a=1, b=2` (RFC 9651). If a key occurs twice, the last
-/// value counts.
+/// Parses a dictionary header such as `a=1, b=2` (RFC 9651). If a key occurs twice, the last value counts.
 pub(crate) fn parse_dictionary(text: &str) -> Option<Vec<(String, Member)>> {
     let mut reader = Reader(text.trim_matches([' ', '\t']).as_bytes());
     let mut members: Vec<(String, Member)> = Vec::new();
@@ -110,7 +107,7 @@ impl Reader<'_> {
         while self.eat(b' ') {}
     }
 
-    /// Reads the separator of two entries in a header: a comma, after which another entry must follow.
+    /// Consumes the comma after an entry, or accepts the header's end. `None`: other text follows, or a trailing comma.
     fn skip_comma(&mut self) -> Option<()> {
         let blank = |byte| byte == b' ' || byte == b'\t';
         self.take_while(blank);

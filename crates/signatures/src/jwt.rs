@@ -85,8 +85,7 @@ with_names! {
     }
 }
 
-/// Verifies JSON Web Tokens with the issuer's keys, and checks that they meet the endpoint's requirements, such as
-/// the issuer and the audience.
+/// Verifies JSON Web Tokens with the issuer's keys, and checks the endpoint's requirements, such as the audience.
 #[derive(Debug)]
 pub struct TokenVerifier {
     rules: Rules,
@@ -103,8 +102,7 @@ struct Header {
 }
 
 impl TokenVerifier {
-    /// Creates a verifier of tokens that uses each key with one algorithm only. Keys that fit no allowed algorithm
-    /// are left out.
+    /// Creates a verifier of tokens. Binds (`pin`) each key to one allowed algorithm, and skips keys that fit none.
     #[must_use]
     pub fn new(rules: Rules, keys: &[Key]) -> Self {
         let keys = keys.iter().filter_map(|key| key.pin(&rules.algorithms));
@@ -234,7 +232,6 @@ impl TokenVerifier {
             Some(name) => Some(string_claim(name).ok_or(TokenError::BadClaim)?.into()),
         };
         let id = string_claim("jti").filter(|id| is_id(id)).map(Arc::from);
-        // `rules.id` is true if tokens must have an id.
         if self.rules.id && id.is_none() {
             return Err(TokenError::BadClaim);
         }
@@ -259,8 +256,7 @@ fn decode_part<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, TokenErr
         .ok_or(TokenError::Malformed)
 }
 
-/// Returns whether a token's claim is this value, or a list that contains it. Numbers and booleans are compared as
-/// they are written.
+/// Returns whether a token's claim is this value, or a list with it. Numbers and booleans are compared as text.
 fn claim_has(claim: &Value, value: &str) -> bool {
     match claim {
         Value::String(text) => text == value,
@@ -273,8 +269,7 @@ fn claim_has(claim: &Value, value: &str) -> bool {
     }
 }
 
-/// Reads a token's claim that is a time in Unix seconds, which may have a fraction. Returns `None` if the claim is
-/// absent.
+/// Reads a token's claim that is a time in Unix seconds, which may have a fraction. `None`: the claim is absent.
 fn time_claim(claim: Option<&Value>) -> Result<Option<i64>, TokenError> {
     let Some(claim) = claim else {
         return Ok(None);

@@ -1,5 +1,4 @@
-//! Reads keys in the forms in which users and identity providers write them: JWKS (RFC 7517), PEM, or a bare
-//! secret.
+//! Reads keys in the forms that users and identity providers write: JWKS (RFC 7517), PEM, or a bare secret.
 
 use std::fmt;
 
@@ -66,8 +65,7 @@ enum ParsedKey {
     Shared(hmac::Key),
 }
 
-/// Reason why a text contains no readable key. It may repeat names from the text, such as the type of a PEM block,
-/// but nothing that could be secret.
+/// Reason why a text has no readable key. It may quote names, such as a PEM block's type, but nothing secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Unreadable(String);
@@ -436,8 +434,7 @@ impl PinnedKey {
         self.algorithm
     }
 
-    /// Returns whether this key may verify a token or signature with the key id `id`: one of the two has no id, or
-    /// both have the same.
+    /// Returns whether this key may verify a signature with the key id `id`: the ids are equal, or one is absent.
     #[must_use]
     pub fn matches_id(&self, id: Option<&str>) -> bool {
         match (&self.id, id) {

@@ -1,5 +1,4 @@
-//! Verifies signed requests: HTTP Message Signatures (RFC 9421), with a `Content-Digest` (RFC 9530) that covers the
-//! body.
+//! Verifies HTTP Message Signatures (RFC 9421), with a `Content-Digest` (RFC 9530) that covers the request's body.
 
 mod base;
 mod digest;
@@ -25,8 +24,7 @@ pub const SIGNATURE: HeaderName = HeaderName::from_static("signature");
 pub const SIGNATURE_INPUT: HeaderName = HeaderName::from_static("signature-input");
 pub const CONTENT_DIGEST: HeaderName = HeaderName::from_static("content-digest");
 
-/// Maximum number of signatures that are checked for one request: one of the sender, and some of proxies on the
-/// way.
+/// Maximum number of signatures that are checked for one request: the sender's, and some of proxies on the way.
 const MAX_SIGNATURES: usize = 4;
 
 /// Maximum number of keys that are tried for a request's signature without `keyid`.
@@ -53,8 +51,7 @@ pub struct Rules {
     pub components: Vec<String>,
     /// Signature algorithms that are allowed, the preferred first.
     pub algorithms: Vec<Algorithm>,
-    /// Maximum difference, in seconds, between the signature's time `created` and the current time, in both
-    /// directions.
+    /// Maximum difference in seconds, in either direction, between the signature's `created` and the current time.
     pub tolerance: u32,
     /// Required `tag` of the signature. `None`: any.
     pub tag: Option<String>,
@@ -98,6 +95,7 @@ pub struct RequestVerifier {
 }
 
 impl RequestVerifier {
+    /// Creates a verifier of requests. Binds (`pin`) each key to one allowed algorithm, and skips keys that fit none.
     #[must_use]
     pub fn new(rules: Rules, keys: &[Key]) -> Self {
         let keys = keys.iter().filter_map(|key| key.pin(&rules.algorithms));
@@ -251,8 +249,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Returns the text that a request's signature covers, the "signature base" (RFC 9421, 2.5). `None`: the request
-/// lacks one of the signed components.
+/// Returns the signed text, the "signature base" (RFC 9421, 2.5). `None`: the request lacks a signed component.
 fn signature_base(
     request: &Request<'_>,
     components: &[Item],

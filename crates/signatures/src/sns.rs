@@ -136,8 +136,7 @@ impl Topic {
         &self.host
     }
 
-    /// Returns path and query of a URL if it points to the SNS host in the topic's region by https, without a port
-    /// or a user.
+    /// Returns path and query of an https URL at the SNS host of the topic's region, if it has no port and no user.
     fn path_at_topic_host<'a>(&self, url: &'a str) -> Option<&'a str> {
         let path = url.strip_prefix("https://")?.strip_prefix(&*self.host)?;
         let is_safe = |byte: u8| byte.is_ascii_graphic() && !b"\\#\"<>^`{|}".contains(&byte);

@@ -10,8 +10,7 @@ use super::{
 };
 use api::ingestor::{ApiKeyAuth, Auth, SecretRef};
 
-/// Verifies requests by a key in a header, for the entry `apiKey` of an Ingestor's `auth`. Contains the hashes of
-/// the keys.
+/// Verifies requests by a key in a header, for the `auth` entry `apiKey`. Contains the hashes of the keys.
 #[derive(Debug)]
 pub struct ApiKey {
     header: String,
@@ -88,7 +87,7 @@ impl Scheme for ApiKey {
 
 impl ApiKey {
     /// Returns the key that follows a word such as `Bearer` in the `Authorization` header. The Secret may hold the
-    /// key with or without that word.
+    /// Returns the key after a word such as `Bearer` in `Authorization`. The Secret may hold it with or without that.
     fn without_auth_scheme<'a>(&self, value: &'a [u8]) -> Option<&'a [u8]> {
         let space = value.iter().position(|byte| *byte == b' ')?;
         let key = value.get(space..)?.trim_ascii();

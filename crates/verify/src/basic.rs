@@ -22,8 +22,7 @@ use super::{
 const HEADER: &str = "authorization";
 const SECRET_FORMAT: &str = "`user:password`, or `user:sha256:` and the password's SHA-256 in hexadecimal; or the keys `username` and `password`, as Secrets of the type `kubernetes.io/basic-auth` have them";
 
-/// Verifies requests by user and password, for the entry `basic` of an Ingestor's `auth`. Contains the hashes of
-/// users and passwords.
+/// Verifies requests by user and password, for the `auth` entry `basic`. Contains the hashes of both.
 pub struct Basic(Vec<(Hash, Hash)>);
 
 impl fmt::Debug for Basic {
@@ -99,6 +98,7 @@ impl Scheme for Basic {
         Ok(Accepted::new(Self::ABOUT.name))
     }
 
+    /// Returns the headers that a sender with the credentials `secret` sends. Basic authentication signs nothing.
     fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
         split_credentials(secret).ok_or("the secret of basic is `user:password`")?;
         let credentials = Zeroizing::new(BASE64_STANDARD.encode(secret));
@@ -117,8 +117,7 @@ pub fn credentials_from_secret(values: &BTreeMap<String, SecretBytes>) -> Option
     Some(Arc::new([user, b":", password].concat().into()))
 }
 
-/// Decodes user and password from an `Authorization` header of the form `Basic <base64>`. The case of `Basic`
-/// doesn't matter.
+/// Decodes user and password from an `Authorization` header `Basic <base64>`. The case of `Basic` doesn't matter.
 fn decode_credentials(header: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     let (scheme, rest) = header.split_at_checked(6)?;
     let encoded = scheme.eq_ignore_ascii_case(b"basic ").then_some(rest)?;

@@ -33,8 +33,8 @@ pub trait SignsBody: fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// Returns the description of a scheme in which only the body is signed. It has what all such schemes have in
-/// common, and each provider adds its headers.
+/// Returns the description shared by schemes that sign only the body. `flag` is the name on the command line, and
+/// `blind` lists the attacks that such a scheme can't detect. Each provider adds its headers and event type header.
 pub(super) const fn describe_scheme(
     name: &'static str,
     summary: &'static str,
@@ -75,6 +75,7 @@ impl<P: SignsBody> Scheme for BodyMac<P> {
         Some(&config.secret_ref)
     }
 
+    /// Creates a verifier of the body's HMAC-SHA256, with one key for each value of the Secret.
     fn new(_: &SecretAuth, material: &Material<'_>) -> Result<Self, Unusable> {
         let secrets = material.secrets.iter().copied();
         Ok(Self {
@@ -87,6 +88,7 @@ impl<P: SignsBody> Scheme for BodyMac<P> {
         self.keys.len()
     }
 
+    /// Verifies the body's HMAC in the header `P::SIGNATURE`, whose format is `P::WRITTEN`. `P` is the provider.
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let header = optional_header(request, P::SIGNATURE).ok_or(Rejected::MissingSignature)?;
         let signatures = P::WRITTEN.read(P::SIGNATURE, header)?;
@@ -97,6 +99,7 @@ impl<P: SignsBody> Scheme for BodyMac<P> {
         Ok(Accepted::new(P::ABOUT.name).with_id_header(delivery))
     }
 
+    /// Returns the provider's headers for a request: the body's HMAC in the format `P::WRITTEN`, and the delivery's id.
     fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
         let signature = mac(HmacAlgorithm::Sha256, secret, &[outgoing.body]);
         to_headers(&[

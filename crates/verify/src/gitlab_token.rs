@@ -19,8 +19,7 @@ use super::{
 const TOKEN: &str = "x-gitlab-token";
 const DELIVERY: &str = "idempotency-key";
 
-/// Verifies requests by GitLab's secret token, for the entry `gitlabToken` of an Ingestor's `auth`. Contains the
-/// hashes of the tokens.
+/// Verifies requests by GitLab's secret token, for the `auth` entry `gitlabToken`. Contains the tokens' hashes.
 #[derive(Debug)]
 pub struct GitlabToken(Hashes);
 
@@ -64,13 +63,13 @@ impl Scheme for GitlabToken {
         hashed::why_unusable(value)
     }
 
+    /// Accepts a request whose token matches one of the hashed valid tokens (`self.0`).
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let token = optional_header(request, TOKEN).ok_or(Rejected::MissingSignature)?;
         if token.is_empty() || !self.0.contains(token) {
             return Err(Rejected::BadSignature.into());
         }
-        // The body may differ in a repeated delivery: GitLab's "Resend Request" sends its logged copy, which lacks the
-        // e-mail addresses.
+        // A redelivery's body may differ: GitLab's "Resend Request" sends its logged copy, without e-mail addresses.
         Ok(Accepted::new(Self::ABOUT.name)
             .with_id_header(DELIVERY)
             .with_changing_body())

@@ -30,8 +30,7 @@ impl Hash {
     }
 }
 
-/// Explains why a value of a Secret can't be used. A value that begins with `sha256:` must be the hash of a key or
-/// password. `None`: the value can be used.
+/// Explains why a Secret's value is unusable: `sha256:` must be followed by a valid hash. `None`: it is usable.
 pub(super) fn why_unusable(value: &[u8]) -> Option<String> {
     let why = "what follows `sha256:` isn't 64 hexadecimal digits";
     Hash::from_secret_value(value)
@@ -66,8 +65,7 @@ impl Hashes {
         self.0.len()
     }
 
-    /// Returns whether one of the hashes is the hash of `text`. It compares all of them, so that the time doesn't
-    /// reveal which one matched.
+    /// Returns whether one of the hashes is that of `text`. It compares all, so that timing doesn't reveal which.
     pub(super) fn contains(&self, text: &[u8]) -> bool {
         let digest = Hash::digest(text);
         let hashes = self.0.iter();

@@ -1,5 +1,4 @@
-//! Verifies requests by an HMAC whose form the user configures: header, algorithm, encoding, prefix, signed text,
-//! maximum age and id.
+//! Verifies an HMAC that the user configures: header, algorithm, encoding, prefix, signed text, maximum age and id.
 //!
 //! Many providers sign like one of the others, under names of their own. So the signature's header
 //! may be a list with several signatures, and the time may stand in it too, as in
@@ -25,8 +24,7 @@ use super::{
 /// Text before the signed time if it shares a header with the signature, as in Stripe's scheme.
 const TIME_PREFIX: &str = "t=";
 
-/// Verifies requests by an HMAC whose form the user configures, for the entry `hmac` of an Ingestor's `auth`.
-/// Contains the keys.
+/// Verifies requests by an HMAC whose form the user configures, for the `auth` entry `hmac`. Contains the keys.
 #[derive(Debug)]
 pub struct Hmac {
     header: String,
@@ -120,6 +118,7 @@ impl Scheme for Hmac {
         [signature].into_iter().chain(others).collect()
     }
 
+    /// Creates the verifier. `template` defines the signed text, and `material.place` describes the endpoint.
     fn new(config: &HmacAuth, material: &Material<'_>) -> Result<Self, Unusable> {
         let template = checked_template(config)?;
         let header = header_name("hmac.header", &config.header)?;
@@ -156,7 +155,8 @@ impl Scheme for Hmac {
         })
     }
 
-    /// Returns the HMAC of a provider's challenge. Zoom sends one before it sends events.
+    /// Answers a provider's URL validation, such as Zoom's, with the challenge's HMAC by the key that signed the
+    /// request. `None`: the request has no valid signature.
     fn respond(&self, request: &Request<'_>, challenge: &str) -> Option<String> {
         let (key_index, _) = self.find_signer(request).ok()?;
         let tag = self.keys.tag_by_key(key_index, challenge.as_bytes())?;
@@ -317,8 +317,7 @@ fn time_header(config: &HmacAuth, signature_header: &str) -> Result<Option<TimeH
     }))
 }
 
-/// Returns the template of the signed text, after checking that the fields of the `auth` entry don't contradict
-/// each other.
+/// Returns the template of the signed text, or an error if the fields of the `auth` entry contradict each other.
 fn checked_template(config: &HmacAuth) -> Result<Vec<TemplatePart>, Unusable> {
     let invalid = |field, why: &str| Err(Unusable::configuration(field, why));
     if config.algorithm == HmacAlgorithm::Sha1 && !config.allow_sha1 {

@@ -1,5 +1,4 @@
-//! Verifies signed requests: HTTP Message Signatures over the method, the URL, and a `Content-Digest` that covers
-//! the body.
+//! Verifies HTTP Message Signatures over a request's method, its URL, and a `Content-Digest` that covers the body.
 //!
 //! <https://www.rfc-editor.org/rfc/rfc9421>.
 
@@ -32,8 +31,7 @@ const DEFAULT_ALGORITHMS: [HttpAlgorithm; 6] = [
     HttpAlgorithm::Hmac,
 ];
 
-/// Verifies requests by HTTP Message Signatures (RFC 9421), for the entry `httpSignature` of an Ingestor's `auth`.
-/// Contains the keys.
+/// Verifies HTTP Message Signatures (RFC 9421), for the `auth` entry `httpSignature`. Contains the keys.
 #[derive(Debug)]
 pub struct HttpSignature {
     rules: Rules,
@@ -83,6 +81,7 @@ impl Scheme for HttpSignature {
         config.max_age_seconds
     }
 
+    /// Creates the verifier of signatures for the endpoint's public URL. `material.place` describes the endpoint.
     fn new(config: &HttpSignatureAuth, material: &Material<'_>) -> Result<Self, Unusable> {
         keys::check_source("httpSignature.keys", &config.keys)?;
         let url = material.place.public_url;

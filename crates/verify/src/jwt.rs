@@ -1,5 +1,4 @@
-//! Verifies requests by a JSON Web Token: a bearer token of an issuer whose keys are known, for one of the
-//! endpoint's audiences.
+//! Verifies requests by a JSON Web Token of an issuer whose keys are known, for one of the endpoint's audiences.
 //!
 //! <https://www.rfc-editor.org/rfc/rfc8725>. A token says who sends, and covers no body. It is usually
 //! sent many times; with `singleUse` each is good for one event.
@@ -75,7 +74,8 @@ impl Scheme for Jwt {
         vec![Header::configured(name, false)]
     }
 
-    /// Returns the usual maximum lifetime, in seconds, of a single-use token, or 0 if tokens may be reused.
+    /// Returns the time, in seconds, from which the gateway derives how long to remember a delivery. For single-use
+    /// tokens it is the longest lifetime that issuers commonly give. Reusable tokens needn't be remembered, and give 0.
     fn tolerance(config: &JwtAuth) -> u32 {
         if config.single_use {
             MAX_LIFETIME_SECONDS
@@ -84,6 +84,7 @@ impl Scheme for Jwt {
         }
     }
 
+    /// Creates the verifier. `material.place` describes the endpoint, which remembers deliveries `remembered` seconds.
     fn new(config: &JwtAuth, material: &Material<'_>) -> Result<Self, Unusable> {
         let header = config.header.as_deref();
         let header = header.map(|name| header_name("jwt.header", name));
@@ -137,7 +138,7 @@ impl Scheme for Jwt {
         {
             return Err(Rejected::OtherTenant.into());
         }
-        // `rules.id` is true for `singleUse`, where the token's id identifies the delivery.
+        // Only `singleUse` requires a token id (`jti`), which then identifies the delivery.
         if self.rules.id {
             self.check_lifetime(token.expires().saturating_sub(request.now))?;
         }

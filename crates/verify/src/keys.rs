@@ -46,8 +46,7 @@ pub(super) fn check_source(field: &'static str, source: &KeySource) -> Result<()
     Ok(())
 }
 
-/// Explains why a value from a Secret, `ConfigMap` or URL has no key for one of the `allowed` algorithms. `None`:
-/// it has one.
+/// Explains why a value of the key source has no key for one of the `allowed` algorithms. `None`: it has one.
 pub(super) fn why_unusable(
     source: &KeySource,
     allowed: &[Algorithm],
@@ -70,6 +69,7 @@ pub(super) fn why_unusable(
 /// Returns the cryptographic keys in the values of a Secret or `ConfigMap`, or in the response of a URL. Values
 /// without a readable key are left out. A key without an id gets the name of its value as id.
 pub(super) fn read_keys(material: &Material<'_>) -> Vec<Key> {
+    // `material.secrets` has the values even of a public source, from which shared secrets are not accepted.
     let source = if material.public {
         Trust::Public
     } else {
@@ -83,8 +83,7 @@ pub(super) fn read_keys(material: &Material<'_>) -> Vec<Key> {
     parsed.flatten().collect()
 }
 
-/// Verifier of signatures whose keys may come from a URL. If a request is signed with a newer key, the verifier is
-/// replaced by one with the URL's present keys.
+/// Verifier whose keys may come from a URL. It gets the URL's present keys if a request is signed with a newer one.
 pub(super) struct Refreshable<J> {
     url: Option<String>,
     current: RwLock<CurrentKeys<J>>,
@@ -103,7 +102,8 @@ impl<J: fmt::Debug> fmt::Debug for Refreshable<J> {
 }
 
 impl<J> Refreshable<J> {
-    /// Wraps a verifier. If its keys come from a URL, the response is kept, so that an unchanged one is recognized.
+    /// Wraps a verifier. If its keys come from a URL, the only value in `material.secrets` is the URL's response. The
+    /// response is kept, so that an unchanged one is recognized.
     pub(super) fn new(source: &KeySource, material: &Material<'_>, verifier: J) -> Self {
         let response = material.secrets.first().filter(|_| source.url.is_some());
         Self {
@@ -125,8 +125,7 @@ impl<J> Refreshable<J> {
         self.url.clone()
     }
 
-    /// Replaces the verifier by one with the keys in `response`, which the URL has returned. Returns false if the
-    /// response is already in use, or has no keys.
+    /// Replaces the verifier by one with the keys in the URL's `response`. False: it is unchanged, or has no keys.
     pub(super) fn replace_keys(
         &self,
         response: &[u8],

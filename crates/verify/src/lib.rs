@@ -72,16 +72,14 @@ pub use Rejection as Refused;
 #[doc(hidden)]
 pub use EndpointInfo as Place;
 
-/// Maximum number of secrets for one entry of `auth`. A rotation needs two, and a forged request costs one hash of
-/// its body per secret.
+/// Maximum number of secrets of an `auth` entry. A rotation needs two; a forged request costs a body hash for each.
 const MAX_SECRETS: usize = 16;
 
 /// Minimum length of a secret in bytes, for most schemes. With a shorter one, a signature can be guessed within
 /// minutes from a single captured request.
 const MIN_SECRET: usize = 8;
 
-/// Accepted difference, in seconds, between the time at which a request was signed and the current time. Stripe,
-/// Slack and Standard Webhooks have the same.
+/// Accepted difference in seconds between a request's signed time and now, as at Stripe, Slack and Standard Webhooks.
 const TOLERANCE: u32 = 300;
 
 /// Standard base64. It also decodes texts without padding, because secrets and signatures may lack it.
@@ -104,15 +102,15 @@ pub struct Accepted<'a> {
     pub signed_time: Option<&'a str>,
     /// Name of the header with the delivery's id, if that id is not signed.
     pub unsigned_id: Option<&'static str>,
-    /// Name of a header that may identify the event. Some senders give each retry a new signed id, and name the
-    /// event in this header.
+    /// Name of a header that may have the event's id, for senders that give each retry a new signed id.
     pub event_name: Option<&'static str>,
-    /// True if the provider may change the body when it repeats a delivery. If so, the id alone identifies the
-    /// delivery.
+    /// True if the provider may change the body in a redelivery, so that the id alone identifies the delivery.
     pub is_rewritten: bool,
 }
 
 impl<'a> Accepted<'a> {
+    /// Creates the result for a request that `scheme` has verified. By default it has no delivery id and no signed
+    /// time, and a redelivery must have the same body (`is_rewritten: false`).
     const fn new(scheme: &'static str) -> Self {
         Self {
             scheme,
@@ -138,7 +136,7 @@ impl<'a> Accepted<'a> {
         }
     }
 
-    /// Marks the delivery as identified by its id alone, because the provider may change the body in a repetition.
+    /// Recognizes redeliveries by the id alone, because the provider may rewrite the body when it sends again.
     fn with_changing_body(self) -> Self {
         Self {
             is_rewritten: true,
@@ -146,7 +144,7 @@ impl<'a> Accepted<'a> {
         }
     }
 
-    /// Sets the name of the header that has the delivery's unsigned id.
+    /// Names the header that has the delivery's id, for schemes whose signature doesn't cover that id.
     fn with_id_header(self, header: &'static str) -> Self {
         Self {
             unsigned_id: Some(header),
@@ -162,13 +160,11 @@ pub struct Verifier {
     about: &'static About,
     /// Headers of a request on which the verification depends.
     headers: Vec<Header>,
-    /// Explanation for refusing a request that has no signature and no key. Made in advance, since floods consist
-    /// of such requests.
+    /// Explanation for refusing a request without signature or key. Made in advance, since floods consist of these.
     unsigned_detail: String,
     /// Finds the secrets of this `auth` entry in texts that a sender wrote, because such texts must not be stored.
     secret_finder: SecretFinder,
-    /// True if all secrets of this `auth` entry are binary data. That is a likely mistake, since most secrets are
-    /// text.
+    /// True if all secrets of this `auth` entry are binary data: a likely mistake, since most secrets are text.
     is_binary: bool,
 }
 
@@ -176,18 +172,16 @@ impl Verifier {
     /// Creates the verifier of an `auth` entry. `secrets` are the values of its Secret.
     ///
     /// # Errors
-    /// The `auth` entry can't be used, because its configuration or its Secret is wrong. It must then accept no
-    /// request.
+    /// The entry's configuration or its Secret is wrong. The entry must then accept no request.
     pub fn new(auth: &Auth, secrets: &[SecretBytes]) -> Result<Self, Unusable> {
         Self::at(EndpointInfo::default(), auth, secrets)
     }
 
-    /// Creates the verifier of an `auth` entry from the values of its Secret. `endpoint` has the namespace and URL,
-    /// which some schemes' signatures cover. For all other schemes, [`Verifier::new`] is enough.
+    /// Creates the verifier of an `auth` entry from its Secret's values, each under an empty name (no key id). Some
+    /// schemes sign the namespace or URL in `endpoint`; for all others, [`Verifier::new`] is enough.
     ///
     /// # Errors
-    /// The `auth` entry can't be used, because its configuration or its Secret is wrong. It must then accept no
-    /// request.
+    /// The entry's configuration or its Secret is wrong. The entry must then accept no request.
     pub fn at(
         endpoint: EndpointInfo<'_>,
         auth: &Auth,
@@ -197,12 +191,11 @@ impl Verifier {
         Self::of(endpoint, auth, &values)
     }
 
-    /// Creates the verifier of an `auth` entry from the Secret's values and their names, which some schemes use as key
-    /// ids. `endpoint` has the endpoint's namespace and URL, which some schemes' signatures cover.
+    /// Creates the verifier of an `auth` entry from the Secret's `(name, value)` pairs. Some schemes use names as key
+    /// ids, or sign the namespace or URL in `endpoint`. Empty values, short ones and placeholders are skipped.
     ///
     /// # Errors
-    /// The `auth` entry can't be used, because its configuration or its Secret is wrong. It must then accept no
-    /// request.
+    /// The entry's configuration or its Secret is wrong. The entry must then accept no request.
     pub fn of(
         endpoint: EndpointInfo<'_>,
         auth: &Auth,
@@ -269,12 +262,12 @@ impl Verifier {
         })
     }
 
-    /// Creates the verifier of an `auth` entry from the `data` of its Secret or `ConfigMap`, and reports which values
-    /// are used as keys. If the entry names none of several values, [`Several::of`] guesses which are keys.
+    /// Creates the verifier of an `auth` entry from the `data` of its Secret or `ConfigMap`. If `data` has several
+    /// values and the entry selects none by name, the keys are guessed (`several`). `Held` reports the guess, and how
+    /// many selected values gave no key.
     ///
     /// # Errors
-    /// The `auth` entry can't be used, because its configuration or its Secret is wrong. It must then accept no
-    /// request.
+    /// The entry's configuration or its Secret is wrong. The entry must then accept no request.
     pub fn with_held(
         endpoint: EndpointInfo<'_>,
         auth: &Auth,
@@ -338,8 +331,8 @@ impl Verifier {
         self.scheme.keys()
     }
 
-    /// Returns whether the request has any header by which this `auth` entry could verify it. If not, the gateway
-    /// needn't read the body.
+    /// Returns whether the request has a signature or credential header of this `auth` entry (those that are never
+    /// `stored`), or the scheme uses no such header. If neither is so, the gateway needn't read the body.
     #[must_use]
     pub fn may_accept(&self, headers: &HeaderMap) -> bool {
         let mut signature_headers = self.headers.iter().filter(|header| !header.stored);
@@ -378,8 +371,7 @@ impl Verifier {
         explained
     }
 
-    /// Returns whether a text that a sender wrote contains a secret of this `auth` entry, such as a password. Such
-    /// a text must not be stored.
+    /// Returns whether a sender's text contains a secret of this `auth` entry, and therefore must not be stored.
     #[must_use]
     pub fn repeats(&self, text: &[u8]) -> bool {
         self.secret_finder.found_in(text)
@@ -398,8 +390,7 @@ impl Verifier {
         self.scheme.respond(&message.into(), challenge)
     }
 
-    /// Returns the URL of a key that the request needs and that this verifier doesn't have. `None`: it lacks no
-    /// key.
+    /// Returns the URL from which to fetch the key that the request needs. `None`: no fetchable key is missing.
     #[must_use]
     pub fn lacks(&self, request: &Request<'_>) -> Option<String> {
         // The URL is looked up before verifying, because most schemes have none and so skip the verification.
@@ -414,28 +405,24 @@ impl Verifier {
         self.scheme.add_keys(url, text)
     }
 
-    /// Returns the action that a signed request asks of the gateway, such as to confirm a subscription. Such a
-    /// request is no event.
+    /// Returns the action that a signed control message (no event) asks for, such as to confirm a subscription.
     #[must_use]
     pub fn wish(&self, request: &Request<'_>) -> Option<Wish> {
         self.scheme.requested_action(request)
     }
 
-    /// Returns the headers on which the verification of a request depends. A request that has one of them twice is
-    /// refused.
+    /// Returns the headers on which the verification depends. A request that has one of them twice is refused.
     #[must_use]
     pub fn security_headers(&self) -> Vec<HeaderName> {
         self.headers.iter().filter_map(Header::to_name).collect()
     }
 }
 
-/// Verifies a request by several entries of an Ingestor's `auth`, of which one must accept it. `security` names the
-/// headers that these entries check, such as that with the signature. A request that has one of them twice is
-/// refused.
+/// Verifies a request by the entries of an Ingestor's `auth`, of which one must accept it. `unique_headers` are the
+/// security headers (signature, time, id), which must not occur twice. [`judge`] also explains a refusal.
 ///
 /// # Errors
-/// A security header occurs twice, or no entry accepts the request. In the second case, the error is that of the
-/// first entry whose signature the request has, or else a missing signature.
+/// One of `unique_headers` occurs twice, or no entry accepts the request. [`judge`] says whose reason is returned.
 pub fn verify<'a>(
     verifiers: &[Verifier],
     unique_headers: &[HeaderName],
@@ -444,10 +431,11 @@ pub fn verify<'a>(
     judge(verifiers, unique_headers, message).map_err(|rejection| rejection.why)
 }
 
-/// Verifies a request like [`verify`], but explains a refusal in detail for the endpoint's operator.
+/// Verifies a request like [`verify`], but adds an explanation for the operator to the reason of a refusal.
 ///
 /// # Errors
-/// A security header occurs twice, or no entry accepts the request, as for [`verify`].
+/// One of `unique_headers` occurs twice, or no verifier accepts the request. The first rejection is reported,
+/// except that any other reason takes precedence over a missing signature.
 pub fn judge<'a>(
     verifiers: &[Verifier],
     unique_headers: &[HeaderName],

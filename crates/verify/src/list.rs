@@ -6,9 +6,8 @@ use super::{Rejected, Rejection};
 /// during a rotation, and perhaps as many in another version. More would only cause work.
 pub(super) const MAX_SIGNATURES: usize = 16;
 
-/// Returns the values in a header that begin with `prefix`, without the prefix and trimmed. Providers separate
-/// values by `,` or `;`, which no signature contains. If `prefix` contains such a character, the whole header is
-/// taken as one value.
+/// Returns the trimmed values after `prefix` in a header. Providers separate values by `,` or `;`, which no signature
+/// contains. If `prefix` contains such a character, the whole header is taken as one value.
 fn values_after<'h>(header: &'h [u8], prefix: &[u8]) -> impl Iterator<Item = &'h [u8]> {
     let is_separator = |byte: &u8| matches!(byte, b',' | b';');
     let is_single = prefix.iter().any(is_separator);
@@ -29,7 +28,7 @@ pub(super) fn signatures<'h>(header: &'h [u8], prefix: &[u8]) -> Result<Vec<&'h 
     Ok(values)
 }
 
-/// Returns the value in a header that begins with `prefix`, without the prefix. The header must have exactly one.
+/// Returns the timestamp after `prefix` (such as `t=`) in a signature header, which must have exactly one.
 pub(super) fn single_value<'h>(header: &'h [u8], prefix: &[u8]) -> Result<&'h [u8], Rejection> {
     let mut values = values_after(header, prefix);
     if let (Some(value), None) = (values.next(), values.next()) {

@@ -50,8 +50,7 @@ impl Keys {
         self.0.len()
     }
 
-    /// Returns the HMAC of a signed text by each key, to compare it with several signatures. `pieces` are the parts
-    /// of the text.
+    /// Returns each key's HMAC of a signed text, which is given in `pieces`, to compare them with several signatures.
     pub(super) fn tags(&self, pieces: &[&[u8]]) -> Tags {
         Tags(self.0.iter().map(|key| tag(key, pieces)).collect())
     }
@@ -61,8 +60,7 @@ impl Keys {
         self.0.get(key_index).map(|key| tag(key, &[challenge]))
     }
 
-    /// Returns whether one of the signatures is the HMAC of a signed text by one of the keys. `pieces` are the
-    /// parts of the text.
+    /// Returns whether one of the signatures is one key's HMAC of a signed text, which is given in `pieces`.
     pub(super) fn verifies<S: AsRef<[u8]>>(&self, pieces: &[&[u8]], signatures: &[S]) -> bool {
         self.0.iter().any(|key| {
             let tag = tag(key, pieces);

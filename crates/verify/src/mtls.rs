@@ -12,8 +12,7 @@ use super::{
     scheme::{About, Bad, Material, Scheme, SecretFormat, Signed, Source},
 };
 
-/// Verifies requests by the client's TLS certificate, for the entry `mtls` of an Ingestor's `auth`. Contains the
-/// trusted certificate authorities.
+/// Verifies requests by the client's TLS certificate, for the `auth` entry `mtls`. Contains the trusted CAs.
 #[derive(Debug)]
 pub struct Mtls {
     verifier: CertificateVerifier,

@@ -1,5 +1,4 @@
-//! Accepts every request without verification. Users must configure this explicitly, and the Ingestor gets the
-//! condition `Unauthenticated`.
+//! Accepts every request unverified. Users must opt in, and the Ingestor gets the condition `Unauthenticated`.
 
 use super::{
     Accepted, Rejection, Unusable,

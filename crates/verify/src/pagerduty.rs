@@ -1,5 +1,4 @@
-//! Verifies requests of PagerDuty's webhooks V3. Their header `X-PagerDuty-Signature: v1=<hex>,v1=<hex>` has an
-//! HMAC-SHA256 of the body for each valid secret.
+//! Verifies PagerDuty V3 webhooks: `X-PagerDuty-Signature: v1=<hex>,…` has the body's HMAC-SHA256 by each secret.
 //!
 //! <https://developer.pagerduty.com/docs/verifying-webhook-signatures>.
 

@@ -12,8 +12,7 @@ use super::{Rejected, Rejection, Request, Unusable, rejection::title_case};
 /// Maximum length, in characters, of a delivery's id, which becomes part of the event's id.
 const MAX_ID: usize = 255;
 
-/// Checks that `name` is a valid name of a header, and returns it in lower case. `field` is the field of the
-/// configuration that contains it.
+/// Returns `name` in lower case if it is a valid header name. `field` is the configuration field that has it.
 pub(super) fn header_name(field: &'static str, name: &str) -> Result<String, Unusable> {
     HeaderName::from_bytes(name.as_bytes())
         .map(|name| name.as_str().to_owned())
@@ -27,8 +26,7 @@ pub(super) fn optional_header<'a>(request: &Request<'a>, name: &str) -> Option<&
     request.headers.get(name).map(HeaderValue::as_bytes)
 }
 
-/// Returns the value of a header that a signed request needs in addition to its signature, such as the time of
-/// signing.
+/// Returns the value of a header that a signed request needs besides its signature, such as the time of signing.
 pub(super) fn required_header<'a>(
     request: &Request<'a>,
     name: &str,
@@ -73,8 +71,7 @@ pub(super) fn decode_lower_hex(text: &[u8], out: &mut [u8]) -> Option<()> {
     Some(())
 }
 
-/// Parses the time of a signature: Unix seconds, Unix milliseconds (13 digits or more, which in seconds would be
-/// the year 33658), or RFC 3339.
+/// Parses a signed time: RFC 3339, Unix seconds, or from 13 digits on (the year 33658 in seconds) Unix milliseconds.
 pub(super) fn parse_time(text: &[u8]) -> Result<i64, Rejection> {
     if text.iter().all(u8::is_ascii_digit) {
         let number = parse_unix_seconds(text)?;
@@ -132,8 +129,7 @@ pub(super) fn id_from_json<'a>(body: &'a [u8], name: &str) -> Option<&'a str> {
     valid_id(text.as_bytes()).filter(|text| !text.contains('\\'))
 }
 
-/// Finds one field of a JSON object, and skips the others. If there are several of this name, the last one counts,
-/// as in other JSON readers.
+/// Finds one field of a JSON object. If several have this name, the last one counts, as in other JSON readers.
 struct FieldVisitor<'n>(&'n str);
 
 impl<'de> Visitor<'de> for FieldVisitor<'_> {

@@ -9,8 +9,7 @@ use super::scheme::{About, Bad, Header};
 pub enum Rejected {
     /// The request has no signature or key.
     MissingSignature,
-    /// A header of the request can't be parsed or occurs twice, or the request has a signature but lacks another
-    /// header that is needed to verify it.
+    /// A header can't be parsed or occurs twice, or a signed request lacks another header that verification needs.
     Malformed,
     /// The request's signature or key is wrong.
     BadSignature,
@@ -52,7 +51,8 @@ impl Rejected {
         }
     }
 
-    /// Creates a rejection with this reason and an explanation, which must not quote the request.
+    /// Wraps this bare reason (`Rejected`) into a full error (`Rejection`) with an explanation, which must not quote
+    /// the request. `age`, the seconds since signing or expiry, is set only for stale requests.
     pub(super) fn because(self, detail: impl Into<Cow<'static, str>>) -> Rejection {
         Rejection {
             why: self,
@@ -74,7 +74,7 @@ pub struct Rejection {
 }
 
 impl From<Rejected> for Rejection {
-    /// Creates a refusal without an explanation. `Rejection::or_explained` adds one from the scheme's description.
+    /// Creates a refusal without an explanation. `Rejection::with_default_detail` adds one later.
     fn from(why: Rejected) -> Self {
         why.because("")
     }
@@ -101,12 +101,12 @@ impl Rejection {
         }
     }
 
-    /// Adds an explanation to a refusal if the scheme gave none. `headers` are the headers on which the scheme's
-    /// verification depends.
+    /// Adds a default explanation if the scheme gave none. `headers` are those on which its verification depends.
     pub(super) fn or_explained(self, about: &About, headers: &[Header]) -> Self {
         if !self.detail.is_empty() {
             return self;
         }
+        // The headers that are never stored with an event are those with the signature or credential.
         let signature_header = header_list(headers.iter().filter(|header| !header.stored));
         let detail = match self.why {
             Rejected::MissingSignature if signature_header.is_empty() => {
@@ -117,7 +117,7 @@ impl Rejection {
                 let all_headers = header_list(headers.iter());
                 format!("a header is missing beside the signature, or can't be read: {all_headers}")
             }
-            // A scheme that can't detect a changed body sends a key, and not a signature.
+            // A scheme that is blind to a tampered body (can't detect it) sends a key, and not a signature.
             Rejected::BadSignature if about.blind.contains(&Bad::Tampered) => {
                 format!("{signature_header} has none of the endpoint's keys")
             }

@@ -16,8 +16,7 @@ use super::{MIN_SECRET, hashed::Hash, sign};
 /// stored with the event. Longer values are sets of keys, which nobody puts into a header.
 const MAX_SECRET_BYTES: usize = 512;
 
-/// Finds out whether a request's header or URL repeats one of the endpoint's secrets. Such a text must not be
-/// stored.
+/// Finds the endpoint's secrets in a request's headers and URL. A text that contains one must not be stored.
 pub(super) struct SecretFinder {
     /// Secrets that must not be stored with a request: each as it is, in base64 and in hexadecimal.
     texts: Vec<SecretSlice<u8>>,

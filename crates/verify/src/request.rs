@@ -56,8 +56,7 @@ pub struct Outgoing<'a> {
     pub id: &'a str,
     /// A UUID for the header `X-Request-Id`, which only the signature scheme `zen` sends.
     pub request_id: &'a str,
-    /// Type of the event, for the header in which the provider sends it. `None`: the caller, such as `zen-fabric
-    /// send`, was given none.
+    /// Type of the event, for the header in which the provider sends it. `None`: the caller was given none.
     pub event: Option<&'a HeaderValue>,
     /// The current time in Unix seconds.
     pub now: i64,

@@ -1,5 +1,4 @@
-//! Defines schemes, the ways to verify requests. Each scheme is a type in a file of its own that implements
-//! [`Scheme`].
+//! Defines schemes, the ways to verify requests. Each is a type in its own file that implements [`Scheme`].
 //!
 //! To add one:
 //!
@@ -98,16 +97,14 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// Returns the headers that this `auth` entry names and that are needed to verify a request. Headers that the
-    /// scheme needs with every configuration are in [`About::headers`]. An invalid name is left out here, and
-    /// refused by [`Scheme::new`].
+    /// Returns the headers for verification that this `auth` entry configures; the fixed ones are in
+    /// [`About::headers`]. An invalid name is left out here, and refused by [`Scheme::new`].
     fn headers(_config: &Self::Config) -> Vec<Header> {
         Vec::new()
     }
 
-    /// Returns the accepted difference, in seconds, between the time at which a request was signed and the current
-    /// time, or 0 if the scheme signs no time. It also decides how long the gateway must remember a delivery, so
-    /// that the same request isn't accepted twice.
+    /// Returns the accepted difference in seconds between a request's signed time and now, or 0 if the scheme signs no
+    /// time. It also decides how long the gateway must remember a delivery, so as not to accept it twice.
     fn tolerance(_config: &Self::Config) -> u32 {
         0
     }
@@ -122,8 +119,7 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
     /// Returns the number of values in the Secret that are used as keys.
     fn keys(&self) -> usize;
 
-    /// Explains why the scheme can't use a value of the Secret as a key, for the author of the Secret. The text
-    /// must not repeat anything of the value.
+    /// Explains to the Secret's author why a value can't be used as a key. The text must not quote the value.
     fn unfit(_config: &Self::Config, _value: &[u8]) -> Option<String> {
         None
     }
@@ -132,37 +128,31 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
     /// occur at most once: other requests were refused before.
     ///
     /// # Errors
-    /// The request is refused. The error may be a bare [`Rejected`](super::Rejected), which then gets an
-    /// explanation from the scheme's description.
+    /// The request is refused. A bare [`Rejected`](super::Rejected) gets a default explanation later.
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection>;
 
-    /// Returns the HMAC of a challenge in hexadecimal, by the key that signed the request. Some providers check in
-    /// this way that the receiver has the key, too. `None`: no key signed the request, or the scheme has no
-    /// challenges.
+    /// Returns a challenge's HMAC in hexadecimal, by the key that signed the request. Some providers check in this way
+    /// that the receiver has the key, too. `None`: no key signed the request, or the scheme has no challenges.
     fn respond(&self, _request: &Request<'_>, _challenge: &str) -> Option<String> {
         None
     }
 
-    /// Returns the URL of a key that the request needs and that this verifier doesn't have. Called after
-    /// [`crate::Rejected::UnknownKey`].
+    /// Returns the URL from which to fetch the key that the request needs. Called after `Rejected::UnknownKey`.
     fn lacks(&self, _request: &Request<'_>) -> Option<String> {
         None
     }
 
-    /// Adds the keys that the gateway has fetched from a URL that [`Scheme::lacks`] named, because a request needed
-    /// them. Returns false if none of the keys is new.
+    /// Adds the keys that the gateway has fetched from a URL that [`Scheme::lacks`] named. False: none is new.
     fn learn(&self, _url: &str, _text: &[u8]) -> bool {
         false
     }
 
-    /// Returns the action that a signed request asks of the gateway, such as to confirm a subscription. Such a
-    /// request is no event, and [`Scheme::verify`] refuses it.
+    /// Returns the action that a signed control message asks for. [`Scheme::verify`] refuses it, as it is no event.
     fn wish(&self, _request: &Request<'_>) -> Option<Wish> {
         None
     }
 
-    /// Returns the headers with which the provider signs a request, for `zen-fabric send`. `secret` is a value of
-    /// the Secret.
+    /// Returns the headers with which the provider signs a request by `secret`, for `zen-fabric send`.
     ///
     /// # Errors
     /// The secret or the configuration can't be used to sign. The error explains it to the person who gave them.
@@ -179,8 +169,8 @@ pub enum Source<'a> {
 }
 
 impl<'a> Source<'a> {
-    /// Returns which values of the Secret or `ConfigMap` are keys to verify requests with, by their names in its
-    /// `data`. `None`: the `auth` entry doesn't say so, or the keys come from a URL.
+    /// Returns the names of the `data` entries that the reference's field `key` selects in the Secret or `ConfigMap`.
+    /// `None`: that field is not set, or the source is a URL.
     #[must_use]
     pub fn key(self) -> Option<&'a [String]> {
         match self {
@@ -203,7 +193,7 @@ pub enum Wish {
 /// Headers of a signed request, or the reason why it can't be signed.
 pub type Signed = Result<Vec<(HeaderName, HeaderValue)>, String>;
 
-/// Creates the headers that [`Scheme::sign`] returns.
+/// Converts `(name, value)` pairs to the list of HTTP headers that [`Scheme::sign`] returns.
 ///
 /// # Errors
 /// A name or a value can't be that of an HTTP header.
@@ -247,8 +237,7 @@ pub struct Provider {
     pub sends: &'static [&'static str],
     /// True if the provider always sends one of the media types in `sends`. If not, its users can choose others.
     pub always: bool,
-    /// More headers in which the provider, or a program with the same scheme, sends the signature. Like the
-    /// signature's own header, they are never stored in the journal.
+    /// More headers in which the provider, or a compatible program, sends the signature. They are never stored.
     pub copies: &'static [&'static str],
 }
 
@@ -266,8 +255,7 @@ pub struct SecretFormat {
 pub struct Header {
     /// Name of the header in lower case.
     pub name: Cow<'static, str>,
-    /// True if the header may be stored with the event, so that the Ingestor's expressions can read it. Headers
-    /// with a signature, key or password may not.
+    /// True if the header may be stored with the event, for expressions to read. False for a signature or credential.
     pub stored: bool,
 }
 
@@ -312,8 +300,7 @@ pub struct EndpointInfo<'a> {
 /// Function that creates the verifier of an `auth` entry. It returns `None` if the entry is of another scheme.
 type Constructor = fn(&Auth, &Material<'_>) -> Option<Result<Box<dyn Verify>, Unusable>>;
 
-/// A scheme as a description and a set of functions, so that other code can use all schemes in the same way. Only
-/// `Descriptor::of` makes it.
+/// Description and type-erased functions of a scheme, so that other code can use all schemes in the same way.
 pub struct Descriptor {
     pub about: About,
     is_named_by: fn(&Auth) -> bool,
@@ -363,7 +350,7 @@ impl<S: Scheme> Verify for S {
 }
 
 impl Provider {
-    /// Creates the description of a webhook provider that always sends one of these media types.
+    /// Describes a provider that always `sends` these media types, and `copies` its signature into no other header.
     pub(super) const fn new(name: &'static str, sends: &'static [&'static str]) -> Self {
         Self {
             name,
@@ -417,6 +404,9 @@ impl fmt::Debug for Descriptor {
 }
 
 impl Descriptor {
+    /// Builds the type-erased function table of the scheme `S`. Each function extracts the scheme's configuration from
+    /// an `auth` entry, and calls the method of `S`: `elsewhere` names a `ConfigMap` or URL with the keys, and `unfit`
+    /// explains why a value is no usable key.
     const fn of<S: Scheme>() -> Self {
         Self {
             about: S::ABOUT,
@@ -473,6 +463,7 @@ impl Descriptor {
         (self.why_unusable)(auth, value)
     }
 
+    /// Creates the verifier of an `auth` entry. `None`: the entry configures another scheme.
     pub(super) fn create_verifier(
         &self,
         auth: &Auth,
@@ -481,7 +472,8 @@ impl Descriptor {
         (self.new)(auth, material)
     }
 
-    /// Signs a request as the provider does, for an `auth` entry of this scheme.
+    /// Returns the headers with which the provider signs a request for this `auth` entry, and its event type header
+    /// (`about.event`). Signatures and credentials, the headers that are never `stored`, are marked as sensitive.
     ///
     /// # Errors
     /// The secret or the `auth` entry can't be used to sign. The error explains it to the person who gave them.

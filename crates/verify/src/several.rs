@@ -22,8 +22,7 @@ const MAX_KEY_BYTES: usize = 4_096;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum KeyGuess {
     Key,
-    /// The value of the Secret may be a key, or an id such as that of an app: some people generate their keys as
-    /// UUIDs.
+    /// The value may be a key, or an id such as that of an app: some people generate their keys as UUIDs.
     Unsure,
     Other,
 }
@@ -33,13 +32,11 @@ enum KeyGuess {
 pub struct Held {
     /// Number of values in the Secret that the scheme can't use as keys.
     pub unused: usize,
-    /// Which values of the Secret were taken for keys, if it has several and the `auth` entry names none of them.
-    /// `None`: there was nothing to choose.
+    /// The guess which values are keys, if the `auth` entry selects none by name. `None`: there was no choice.
     pub several: Option<Several>,
 }
 
-/// Says which values of a Secret are used as keys, if the Secret has several and the `auth` entry names none of
-/// them in `key`.
+/// Guess which values of a Secret are keys, if it has several and the `auth` entry names none of them in `key`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Several {
     /// Names of the values in the Secret that are keys.
@@ -49,6 +46,7 @@ pub struct Several {
 }
 
 impl fmt::Display for Several {
+    /// Writes, for a message about the Secret, which of its values are used as credentials and how many are not.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.keys.as_slice() {
             [] => f.write_str("no value of it is surely a key")?,
@@ -67,9 +65,8 @@ impl fmt::Display for Several {
 }
 
 impl Several {
-    /// Finds out which values of a Secret are keys, and which may be public, such as ids. Returns `None` if that is
-    /// clear: the `auth` entry names the keys in `secretRef.key`, the Secret has only one value, or it has a user
-    /// and a password for `basic`.
+    /// Guesses which values of a Secret are credentials, and counts the others (`left_out`), which may be public ids.
+    /// `None`: there is no choice, as `secretRef.key` is set, or the Secret has one value or is a `basic` login.
     #[must_use]
     pub fn of(auth: &Auth, data: &BTreeMap<String, SecretBytes>) -> Option<Self> {
         let secret = Descriptor::find(auth)?.secret(auth)?;
@@ -85,13 +82,15 @@ impl Several {
     }
 }
 
-/// Guesses by names and contents which values of a Secret are keys, and returns their names.
+/// Guesses which entries of a Secret are credentials (`KeyGuess::Key`), and returns their names. An entry's name may
+/// suggest a secret (`Some(true)`), a public value (`Some(false)`), or neither; its content decides the rest.
 fn likely_keys(auth: &Auth, data: &BTreeMap<String, SecretBytes>) -> Vec<String> {
     let has_secret_name = data
         .keys()
         .any(|name| name_suggests_secret(name) == Some(true));
     let guesses = data.iter().map(|(name, value)| {
         let value = trimmed_secret(value);
+        // A placeholder counts, so that the verifier can report that it wasn't replaced.
         if is_placeholder(value) || is_key_file(auth, name, value) {
             return (name, KeyGuess::Key);
         }
@@ -119,8 +118,7 @@ fn likely_keys(auth: &Auth, data: &BTreeMap<String, SecretBytes>) -> Vec<String>
     keys.map(|(name, _)| name.clone()).collect()
 }
 
-/// Returns whether the name of a Secret's value says that the value is secret (true) or public (false). `None`: it
-/// says neither.
+/// Returns whether the name of a Secret's value marks it as secret (true) or public (false). `None`: neither.
 fn name_suggests_secret(name: &str) -> Option<bool> {
     name_words(name)
         .iter()
@@ -149,9 +147,9 @@ fn name_words(name: &str) -> Vec<String> {
     words.map(str::to_owned).collect()
 }
 
-/// Returns whether a value of a Secret is a public key or the certificate of an authority, for schemes that verify
-/// with these. A value that begins with a server's certificate doesn't count, even if the certificate of its
-/// authority follows. That authority may be a public one, which must not be trusted here.
+/// Returns whether a Secret's entry `name` is a CA bundle (for `mtls`) or a key file (for `jwt` and `httpSignature`). A
+/// file that begins with a server's certificate doesn't count, even if its CA follows: that CA may be a public one,
+/// which must not be trusted here. `Trust::Secret` lets the parser accept shared secrets, too.
 fn is_key_file(auth: &Auth, name: &str, value: &[u8]) -> bool {
     if name == "tls.crt" {
         return false;
@@ -219,9 +217,8 @@ fn is_id(text: &str) -> bool {
     uuid || last.len() < 2 * MIN_KEY_BYTES && digits(last)
 }
 
-/// Returns whether a text looks like a random key, because letters, capitals and digits alternate. Of 1,000 keys in
-/// hexadecimal or base64 with 32 characters, none was mistaken for a name. Of 20,000 names of packages, one in
-/// sixty was mistaken for a key.
+/// Returns whether a text looks like a random key: letters, capitals and digits alternate. This recognized all of 1,000
+/// keys (32 characters, hexadecimal or base64), and mistook one in sixty of 20,000 package names for a key.
 fn is_random(text: &str) -> bool {
     let class = |byte: &u8| match byte {
         b'0'..=b'9' => Some(0),

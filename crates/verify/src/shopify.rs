@@ -1,5 +1,4 @@
-//! Verifies requests of Shopify, whose header `X-Shopify-Hmac-Sha256: <base64>` has the HMAC-SHA256 of the body.
-//! The key is the app's client secret.
+//! Verifies Shopify's `X-Shopify-Hmac-Sha256: <base64>`, the HMAC-SHA256 of the body by the app's client secret.
 //!
 //! <https://shopify.dev/docs/apps/build/webhooks/subscribe/https>. Equal events have one `X-Shopify-Event-Id`:
 //! <https://shopify.dev/docs/apps/build/webhooks/ignore-duplicates>. Not every webhook has that header.
@@ -35,7 +34,7 @@ impl SignsBody for Shopify {
         auth.shopify.as_ref()
     }
 
-    /// Returns the name of the header that identifies the delivery: the event's id if present, else the webhook's.
+    /// Returns the name of the header that identifies a delivery: `X-Shopify-Event-Id` (`DELIVERY`), or a fallback.
     fn delivery(headers: &HeaderMap) -> &'static str {
         if headers.contains_key(Self::DELIVERY) {
             Self::DELIVERY

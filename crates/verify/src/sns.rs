@@ -23,8 +23,7 @@ use super::{
 /// Maximum number of cached certificates of Amazon SNS. SNS has one per region and year, and two during a change.
 const MAX_CERTIFICATES: usize = 64;
 
-/// Verifies messages of Amazon SNS, for the entry `sns` of an Ingestor's `auth`. Contains the certificates that
-/// were fetched.
+/// Verifies messages of Amazon SNS, for the `auth` entry `sns`. Contains the certificates that were fetched.
 pub struct Sns {
     topics: Vec<Topic>,
     tolerance: u32,
@@ -94,7 +93,8 @@ impl Scheme for Sns {
         Ok(Accepted::new(Self::ABOUT.name).with_signed_id(message.message_id))
     }
 
-    /// Returns what a verified SNS control message asks for: to confirm a subscription, or to log that it has ended.
+    /// Returns what a verified SNS control message asks for: to confirm a subscription by fetching a URL (`Visit`), or
+    /// to log that a topic's subscription has `Ended`. `None`: it is a notification, or can't be verified.
     fn wish(&self, request: &Request<'_>) -> Option<Wish> {
         let message = self.verified_message(request).ok()?;
         match message.kind {
@@ -107,7 +107,7 @@ impl Scheme for Sns {
         }
     }
 
-    /// Returns the URL from which to fetch the message's signing certificate, if the topic and the URL are trusted.
+    /// Returns the URL of the signing certificate that this verifier lacks, if the message's topic and URL are trusted.
     fn lacks(&self, request: &Request<'_>) -> Option<String> {
         let message = Message::read(request.body).ok()?;
         message

@@ -33,8 +33,7 @@ const SVIX_ID: &str = "svix-id";
 const SVIX_TIME: &str = "svix-timestamp";
 const SVIX_SIGNATURE: &str = "svix-signature";
 
-/// Verifies requests by the Standard Webhooks specification, for the entry `standardWebhooks` of an Ingestor's
-/// `auth`. Contains the keys.
+/// Verifies requests by the Standard Webhooks specification, for the `auth` entry `standardWebhooks`.
 pub struct StandardWebhooks {
     hmac_keys: Keys,
     public_keys: Vec<ParsedPublicKey>,
@@ -47,8 +46,7 @@ impl fmt::Debug for StandardWebhooks {
     }
 }
 
-/// Values of the three signature headers of a request: id, time and signatures. The headers have either the names
-/// of Standard Webhooks or those of Svix.
+/// Values of a request's three signature headers, which have the names of Standard Webhooks or those of Svix.
 struct Envelope<'a> {
     id: &'a str,
     time: &'a [u8],
@@ -114,7 +112,8 @@ impl Scheme for StandardWebhooks {
         self.hmac_keys.len() + self.public_keys.len()
     }
 
-    /// Explains why a value of the Secret was refused as a key. Must be called only for refused values.
+    /// Explains why a value of the Secret is no usable key. Only refused values are passed, so the result is always
+    /// `Some`. A value that is valid base64 was refused because it decodes to fewer than 8 bytes.
     fn unfit(_: &SecretAuth, value: &[u8]) -> Option<String> {
         let why = if value.starts_with(b"whsk_") {
             "it is the private key; the public one, `whpk_…`, belongs here"
@@ -226,8 +225,7 @@ impl StandardWebhooks {
 }
 
 impl<'a> Envelope<'a> {
-    /// Reads the signature's headers with the names of Standard Webhooks if the request has its signature or id,
-    /// and with the names of Svix otherwise.
+    /// Reads the headers of Standard Webhooks if the request has their signature or id, and else those of Svix.
     fn read(request: &Request<'a>) -> Result<Self, Rejection> {
         let headers = request.headers;
         let standard = headers.contains_key(SIGNATURE) || headers.contains_key(ID);

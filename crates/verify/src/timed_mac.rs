@@ -1,5 +1,4 @@
-//! Verifies requests of webhook providers that sign a time and the body, with HMAC-SHA256, and that name the event
-//! in the body.
+//! Verifies requests of providers that sign a time and the body with HMAC-SHA256, and name the event in the body.
 //!
 //! They sign a repeated delivery anew, under another time; what stays is the event's id.
 
@@ -41,8 +40,8 @@ pub trait SignsTime: fmt::Debug + Send + Sync + 'static {
     fn headers(time: &str, signature: &str) -> Signed;
 }
 
-/// Returns the description of a scheme whose signatures cover the time and the body. It has what all such schemes
-/// share, and each provider adds its headers. `holds` describes the required value of the Secret.
+/// Returns the description shared by schemes that sign a timestamp and the body; each provider adds its headers.
+/// `holds` describes the Secret's value, `flag` is the command-line name, and `blind` lists undetected attacks: none.
 pub(super) const fn describe_timed_scheme(
     name: &'static str,
     summary: &'static str,
@@ -84,7 +83,7 @@ impl<P: SignsTime> Scheme for TimedMac<P> {
         TOLERANCE
     }
 
-    /// Creates the verifier of an `auth` entry. The secret is used as it is, without decoding.
+    /// Creates a verifier of an HMAC over timestamp and body. The Secret's values are the keys, without decoding.
     fn new(_: &SecretAuth, material: &Material<'_>) -> Result<Self, Unusable> {
         let secrets = material.secrets.iter().copied();
         Ok(Self {
@@ -97,6 +96,8 @@ impl<P: SignsTime> Scheme for TimedMac<P> {
         self.keys.len()
     }
 
+    /// Verifies the timestamp, and the HMAC in the header `P::SIGNATURE`, whose format is `P::WRITTEN`. `P` is the
+    /// provider, and `P::ID` names the JSON field with the event's id.
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let header = optional_header(request, P::SIGNATURE).ok_or(Rejected::MissingSignature)?;
         let time = P::time(request, header)?;
@@ -116,6 +117,7 @@ impl<P: SignsTime> Scheme for TimedMac<P> {
         })
     }
 
+    /// Returns the provider's headers for a request: the timestamp, and the HMAC in the format `P::WRITTEN`.
     fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
         let time = outgoing.now.to_string();
         let pieces = signed_parts::<P>(time.as_bytes(), outgoing.body);

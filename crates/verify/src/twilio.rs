@@ -33,8 +33,7 @@ const DELIVERY: &str = "i-twilio-idempotency-token";
 /// Verifies requests of Twilio, for the entry `twilio` of an Ingestor's `auth`. Contains the keys.
 #[derive(Debug)]
 pub struct Twilio {
-    /// URL of the gateway without the endpoint's path, in two forms: with and without a port. Twilio may have
-    /// signed either.
+    /// URL of the gateway without the endpoint's path, with and without a port. Twilio may have signed either.
     base_urls: Vec<String>,
     sha1: Keys,
     sha256: Keys,
@@ -69,6 +68,7 @@ impl Scheme for Twilio {
         Some(&config.secret_ref)
     }
 
+    /// Creates the verifier. Twilio signs the URL: the entry's `publicUrl`, or else the endpoint's (`material.place`).
     fn new(config: &TwilioAuth, material: &Material<'_>) -> Result<Self, Unusable> {
         let base = config.public_url.as_deref();
         let keys = |algorithm| Keys::new(algorithm, material.secrets.iter().copied());
@@ -143,16 +143,14 @@ impl Scheme for Twilio {
     }
 }
 
-/// Returns the algorithm, such as `HMAC_SHA256`, from the header with the settings of Twilio's signature. The
-/// result is empty if the header has none.
+/// Returns the algorithm, such as `HMAC_SHA256`, from Twilio's header with signature settings; empty if it has none.
 fn algorithm(settings: &[u8]) -> &[u8] {
     let mut settings = settings.split(|byte| *byte == b',');
     let value = settings.find_map(|setting| setting.trim_ascii().strip_prefix(b"algorithm="));
     value.unwrap_or_default()
 }
 
-/// Returns the endpoint's URL without its path in two forms: with and without a port. Twilio signs either, and its
-/// own libraries try both.
+/// Returns the gateway's URL with and without a port. Twilio signs either, and its own libraries try both.
 fn base_urls(url: &str) -> Vec<String> {
     let url = url.trim_end_matches('/');
     let mut bases = vec![url.to_owned()];

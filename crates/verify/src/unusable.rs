@@ -49,13 +49,14 @@ pub enum Unfit {
     Format {
         /// Description of the format that the values of the Secret must have.
         holds: &'static str,
-        /// Fault of the first of the Secret's values that don't have this format. `None`: the scheme gives no
-        /// explanation.
+        /// Fault of the first of the Secret's values that lack this format. `None`: the scheme gives no explanation.
         why: Option<String>,
     },
 }
 
 impl fmt::Display for Unfit {
+    /// Writes why a Secret has no usable key. `Unnamed` means that none of its `left_out` values is surely a key, and
+    /// reuses the message of an empty guess. `holds` describes the expected format.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Absent => f.write_str("it has no value"),

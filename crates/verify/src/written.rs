@@ -45,6 +45,7 @@ impl SignatureFormat {
         Ok(signatures)
     }
 
+    /// Formats one signature as the value of a header. In a list format, the list has this one entry.
     pub(super) fn write(self, signature: &[u8]) -> String {
         match self {
             Self::Hex(prefix) | Self::ListOfHex(prefix) => format!("{prefix}{}", hex(signature)),

@@ -34,8 +34,7 @@ pub const NONCE: &str = "x-zen-nonce";
 const EVENT_ID_HEADER: &str = "x-idempotency-key";
 const SIGNATURE: &str = "x-signature";
 
-/// Verifies requests of senders that users write themselves, for the entry `zen` of an Ingestor's `auth`. Contains
-/// the keys.
+/// Verifies requests of senders that users write themselves, for the `auth` entry `zen`. Contains the keys.
 #[derive(Debug)]
 pub struct Zen {
     tenant: String,
@@ -86,6 +85,7 @@ impl Scheme for Zen {
         TOLERANCE
     }
 
+    /// Creates a verifier of Zen Fabric's own HMAC scheme. The tenant defaults to the endpoint's (`place`) namespace.
     fn new(config: &ZenAuth, material: &Material<'_>) -> Result<Self, Unusable> {
         let tenant = config.tenant.as_deref();
         let secrets = material.secrets.iter().copied();
@@ -129,12 +129,14 @@ impl Scheme for Zen {
         if envelope.tenant != self.tenant.as_bytes() {
             return Err(Rejected::OtherTenant.into());
         }
+        // A retry has a new nonce, so `event_name` names the header that may identify the event across retries.
         Ok(Accepted {
             event_name: Some(EVENT_ID_HEADER),
             ..Accepted::new(Self::ABOUT.name).with_signed_id(envelope.nonce)
         })
     }
 
+    /// Returns the headers that sign a request by Zen Fabric's own scheme: an HMAC of the envelope and the body.
     fn sign(config: &ZenAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
         // The tenant defaults to the namespace in the path `/hooks/<namespace>/…`, as it does at the endpoint.
         let namespace = outgoing.uri.path().split('/').nth(2);

@@ -119,8 +119,7 @@ impl Evaluator<'_> {
     }
 }
 
-/// Returns the loop variables of one iteration. For a list: the element, or index and element. For a map: the key,
-/// or key and value.
+/// Returns the loop variables of one iteration: a list's element or index and element, a map's key or key and value.
 fn loop_variables(range: &Value, index: usize, has_two: bool) -> (Value, Option<Value>) {
     let position = || Value::Int(i64::try_from(index).unwrap_or(i64::MAX));
     match range {

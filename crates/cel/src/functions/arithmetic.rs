@@ -1,5 +1,4 @@
-//! Calculates with CEL's operators `+`, `-`, `*`, `/` and `%`. An overflow is an error, as in CEL's specification,
-//! and never a wrong number.
+//! Implements CEL's operators `+`, `-`, `*`, `/` and `%`. An overflow is an error, as CEL's specification demands.
 
 use std::sync::Arc;
 

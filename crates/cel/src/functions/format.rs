@@ -8,8 +8,7 @@ use crate::{
 
 pub(super) const TABLE: &[FunctionDef] = &[method("format", 2, 2, format)];
 
-/// Maximum number of digits after the decimal point that CEL's function `format` writes. A double has no more than
-/// 17 significant digits.
+/// Maximum number of decimal places that CEL's `format` writes. A double has at most 17 significant digits.
 const MAX_PRECISION: usize = 40;
 
 fn format(args: &[Value], budget: &mut Budget) -> EvalResult {

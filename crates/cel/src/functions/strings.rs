@@ -73,8 +73,7 @@ fn contains(args: &[Value], budget: &mut Budget) -> EvalResult {
     Ok(Value::Bool(haystack.contains(needle)))
 }
 
-/// Returns the byte at which the character `index` begins. The index after the last character gives the text's
-/// length.
+/// Returns the byte offset of the character `index`. The index after the last character gives the text's length.
 fn byte_offset(function: &str, text: &str, index: i64) -> Result<usize, Fault> {
     let found = usize::try_from(index).ok().and_then(|index| {
         let boundaries = text.char_indices().map(|(at, _)| at);

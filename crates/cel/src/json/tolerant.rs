@@ -95,8 +95,7 @@ pub(super) fn read<M: JsonSink>(
         if !(text.trim_start().starts_with('{') && reader.rest().starts_with('{')) {
             return Err("trailing characters");
         }
-        // The text is a stream of objects, which becomes a list. It is read again from the start, because the first
-        // object is then one level deeper.
+        // A stream of objects becomes a list. It is read again, because the first object is then one level deeper.
         reader.offset = 0;
         *reader.limits = initial;
         reader.read_object_stream()
@@ -283,8 +282,7 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
         Ok(char)
     }
 
-    /// Reads a `\u` escape of a JSON string from its `u` on, or two of them that form a UTF-16 surrogate pair. A lone
-    /// surrogate becomes U+FFFD.
+    /// Reads a `\u` escape from its `u` on, or two that form a UTF-16 surrogate pair. A lone surrogate becomes U+FFFD.
     fn read_unicode_escape(&mut self) -> ReadResult<char> {
         let digits = |text: &str| {
             let digits = text.get(1..5)?;
@@ -334,8 +332,7 @@ impl<'t, M: JsonSink> Reader<'t, '_, M> {
     }
 }
 
-/// Returns whether a text is a number in RFC 8259's grammar: no leading zeros, and a digit on either side of the
-/// decimal point.
+/// Returns whether a text is an RFC 8259 number: no leading zeros, and a digit on either side of the decimal point.
 fn is_number(text: &str) -> bool {
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let (mantissa, exponent) = match text.split_once(['e', 'E']) {

@@ -1,5 +1,4 @@
-//! Parses the innermost parts of a CEL expression: names, calls and literals, with the fields and indices behind
-//! them.
+//! Parses the innermost parts of a CEL expression: names, calls and literals, and the fields and indices after them.
 
 use std::sync::Arc;
 
@@ -282,8 +281,7 @@ impl Parser {
         self.error_at(offset, self.scope.out_of_scope_message(variable))
     }
 
-    /// Parses a name with dots: a call such as `namespace.function(…)`, or a type such as
-    /// `google.protobuf.Timestamp`. Returns `None` if the name is neither.
+    /// Parses a dotted name: a call `namespace.function(…)`, or a type like `google.protobuf.Timestamp`. Else `None`.
     fn parse_dotted_name(
         &mut self,
         first: &str,

@@ -1,5 +1,4 @@
-//! Computes the values of the request's components that a signature covers, such as `@method` (RFC 9421, 2.1 and
-//! 2.2).
+//! Computes the values of the request components that a signature covers, such as `@method` (RFC 9421, 2.1, 2.2).
 
 use std::fmt::Write as _;
 
@@ -57,8 +56,7 @@ impl<'a> CoveredComponents<'a> {
         self.0.contains(&name)
     }
 
-    /// Returns whether the signature covers a component of the request, either by its name or by other components
-    /// that have the same content.
+    /// Returns whether the signature covers a request component, by its name or by others with the same content.
     pub(super) fn covers(&self, name: &str, target: &str) -> bool {
         let has = |name| self.has(name);
         let has_target = has("@target-uri") || has("@request-target");
@@ -76,8 +74,7 @@ impl<'a> CoveredComponents<'a> {
     }
 }
 
-/// Returns the value of a request's component for the signed text, such as `POST` for `@method`. `None`: it is
-/// missing, or isn't a component of requests.
+/// Returns the value of a request component, such as `POST` for `@method`. `None`: it is missing, or not of requests.
 pub(super) fn component_value(request: &Request<'_>, item: &Item) -> Option<String> {
     let BareItem::Text(name) = &item.value else {
         return None;

@@ -6,8 +6,7 @@ use http::HeaderMap;
 use super::CONTENT_DIGEST;
 use crate::fields::{BareItem, Item, Member, parse_dictionary};
 
-/// Returns whether the request's `Content-Digest` matches the body. It must have at least one digest by a strong
-/// algorithm, and all of these must match.
+/// Returns whether the request's `Content-Digest` has a digest by a strong algorithm, and all such match the body.
 pub(super) fn matches_body(headers: &HeaderMap, body: &[u8]) -> bool {
     let mut values = headers.get_all(CONTENT_DIGEST).iter();
     let (Some(value), None) = (values.next(), values.next()) else {
