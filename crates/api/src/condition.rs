@@ -1,5 +1,4 @@
-//! The types and reasons of an Ingestor's conditions, by the Kubernetes convention.
-//! `engine::status` decides which of them hold.
+//! Types and reasons of an Ingestor's conditions, by the Kubernetes convention. `engine::status` decides which hold.
 
 use std::fmt;
 

@@ -88,9 +88,8 @@ impl DecisionSpec {
         }
     }
 
-    /// Returns the decision spec as JSON, as the journal stores it: the part of an Ingestor's spec that says what
-    /// its events become. Fields are in declaration order and maps are sorted, so that equal specs give equal
-    /// bytes.
+    /// Returns the decision spec (the part of an Ingestor's spec that says what its events become) as the journal's
+    /// JSON. Fields are in declaration order and maps are sorted, so that equal specs give equal bytes.
     ///
     /// # Errors
     /// The decision spec can't be written as JSON. This never happens if it was read from JSON or YAML.

@@ -10,8 +10,7 @@ pub const OBSERVATION_SCHEMA: &str = "urn:zen-fabric:schema:observation:v1";
 
 const DRAFT: &str = "https://json-schema.org/draft/2020-12/schema";
 
-/// Returns the JSON Schema of an Observation as a Destination sends it: that of the CRD without keywords that only
-/// an API server understands.
+/// Returns the JSON Schema of an Observation as a Destination sends it: the CRD's, without API server keywords.
 #[must_use]
 pub fn observation_schema() -> Value {
     let crd = serde_json::to_value(Observation::crd()).unwrap_or_default();

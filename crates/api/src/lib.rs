@@ -1,5 +1,4 @@
-//! Defines the custom resources of the API group `zen.watcher.io`, as pure data: the specs that users write, and
-//! the statuses that Zen Fabric writes.
+//! Defines the custom resources of the API group `zen.watcher.io` as pure data: users' specs, and their statuses.
 //!
 //! Nothing here does I/O. Doc comments on fields are what `kubectl explain` shows.
 

@@ -1,5 +1,4 @@
-//! Checks names as Kubernetes does. This is for values that don't come through the API server, such
-//! as flags, but must match the schemas' patterns later.
+//! Checks names as Kubernetes does, for values such as flags that bypass the API server but must fit schemas later.
 
 use super::limits::SUBDOMAIN;
 
@@ -10,7 +9,7 @@ pub fn is_subdomain(text: &str) -> bool {
     text.len() <= SUBDOMAIN && text.split('.').all(is_label)
 }
 
-/// Returns whether `text` has only lower-case letters, digits and inner dashes.
+/// Returns whether `text` has the syntax of a DNS label (RFC 1123). The length is not checked.
 fn is_label(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     let has_outer_dash = text.starts_with('-') || text.ends_with('-');

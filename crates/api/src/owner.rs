@@ -1,5 +1,4 @@
-//! Defines the field `owner` in an object's status. By this field, the API server refuses the writes of a core
-//! that a later owner has replaced.
+//! Defines the status field `owner`, by which the API server refuses the writes of a core that has been replaced.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -62,9 +62,8 @@ const PUBLIC_ISSUERS: [&str; 9] = [
     "https://token.actions.githubusercontent.com",
 ];
 
-/// Claims (fields of a token) that don't identify the sender if the token's issuer serves anybody who has an
-/// account ([`PUBLIC_ISSUERS`]). Everybody's token has the same value, or the user who asks for the token chooses it,
-/// such as the name of a branch.
+/// Token claims that don't identify the sender if the issuer serves anybody with an account ([`PUBLIC_ISSUERS`]).
+/// Everybody's token has the same value, or the token's requester chooses it, such as the name of a branch.
 const NON_IDENTIFYING_CLAIMS: [&str; 40] = [
     "aud",
     "base_ref",
@@ -172,8 +171,9 @@ impl Claims {
         rivals_if_owner(candidates, &candidate)
     }
 
-    /// Removes an Ingestor from the candidates for its webhook path. The Ingestor must be the same as when it was
-    /// added. If it owned the path, returns the UIDs of the other candidates.
+    /// Withdraws an Ingestor's claim to its webhook path. `Owner` describes any claimant, and the oldest owns the path.
+    /// If this Ingestor did, returns the UIDs of the other claimants. The Ingestor's namespace, path, name, UID and
+    /// creation time must be those with which it was added.
     pub fn remove(&mut self, ingestor: &Ingestor) -> Vec<String> {
         let (Some(path), Some(candidate)) = (path_key(ingestor), Owner::for_ingestor(ingestor))
         else {

@@ -1,5 +1,4 @@
-//! Defines the kind `RemediationRule`: it selects Observations, and describes the remediations or Jobs that are made
-//! for them.
+//! Defines the kind `RemediationRule`, which selects Observations and describes the remediations or Jobs for them.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +19,7 @@ use super::{
     schema::{self, DNS_LABEL, DNS_SUBDOMAIN, rule, rule_at},
 };
 
-/// Maximum number of namespaces that a `RemediationRule` may name. The rule can change objects only in these
-/// namespaces.
+/// Maximum number of namespaces that a `RemediationRule` may name. It can change objects only in these.
 const NAMESPACES: usize = 64;
 
 /// Maximum number of variables that a rule gives to its Jobs.
@@ -157,6 +155,7 @@ const fn default_at_once() -> u32 {
     10
 }
 
+/// Returns the schema of a Job's `env`: names with CEL expressions of at most `EXPRESSION` characters as values.
 fn env_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object", "maxProperties": VARIABLES,

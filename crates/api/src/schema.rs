@@ -7,8 +7,7 @@ use super::limits::{COUNTING, HOLDER, SUBDOMAIN};
 
 /// Pattern of an RFC 1123 label, such as the names of Ingestors, webhook paths and sources.
 pub(super) const DNS_LABEL: &str = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$";
-/// Pattern of an RFC 1123 subdomain: names of Secrets and Pods. [`super::names::is_subdomain`] checks the same in
-/// code.
+/// Pattern of an RFC 1123 subdomain: names of Secrets and Pods. [`super::names::is_subdomain`] checks the same.
 pub(super) const DNS_SUBDOMAIN: &str =
     r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
 /// Pattern of a key in a Secret's `data`.
@@ -31,8 +30,7 @@ pub(super) fn rule(expression: &str, message: &str) -> Value {
     json!({ "rule": expression, "message": message })
 }
 
-/// Returns a CEL rule for `x-kubernetes-validations`. The API server reports its failure at `field_path`, a field
-/// below the one that has the rule.
+/// Returns a CEL rule for `x-kubernetes-validations` whose failure is reported at the nested field `field_path`.
 pub(super) fn rule_at(field_path: &str, expression: &str, message: &str) -> Value {
     json!({ "rule": expression, "message": message, "fieldPath": field_path })
 }
@@ -75,8 +73,7 @@ pub(super) fn timestamp(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// Returns the schema of a status's list `conditions`, with the bounds that Kubernetes documents for the type
-/// `Condition`.
+/// Returns the schema of a status's `conditions`, with the bounds that Kubernetes documents for `Condition`.
 pub(super) fn conditions(generator: &mut SchemaGenerator) -> Schema {
     let mut time = timestamp(generator);
     let description = "When `status` last changed.";
@@ -163,15 +160,13 @@ pub(super) fn incarnation(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "integer", "minimum": 1, "maximum": COUNTING })
 }
 
-/// Adapts a derived schema to API servers, in place and at every depth. Removes `nullable`: without it, the server
-/// drops a `null` before it sets defaults, so that neither CEL rules nor programs that read the object ever see
-/// one. Also removes formats that the server warns about (`int64`, `uint32`, …), because the schemas have bounds
-/// instead.
+/// Adapts a derived schema to API servers, in place and at every depth. Removes `nullable`: the server then drops a
+/// `null` before it sets defaults, so that neither CEL rules nor clients ever see one. Also removes formats that the
+/// server warns about (`int64`, `uint32`, …), because the schemas have bounds instead.
 pub(super) fn remove_unsupported(schema: &mut Value) {
     match schema {
         Value::Object(object) => {
-            // A property may itself be named `nullable` or `format`. Its value is then an object,
-            // and neither a boolean nor a string.
+            // A property may itself be named `nullable` or `format`, but its value is then an object.
             if object.get("nullable").is_some_and(Value::is_boolean) {
                 object.remove("nullable");
             }

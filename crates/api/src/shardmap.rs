@@ -1,5 +1,4 @@
-//! Defines the kind `ShardMap`, which stores the owner of each bucket (shard) of the work, and the version of the
-//! map that made it the owner.
+//! Defines the kind `ShardMap`: the owner of each bucket (shard) of the work, and the map version that assigned it.
 //!
 //! `coordination::text` reads and writes it; nothing here knows what a bucket is.
 
@@ -148,7 +147,7 @@ pub struct AssignmentText {
     #[schemars(schema_with = "schema::holder")]
     pub owner: String,
     /// Buckets of the core, such as `0-3,9`. The key is the version of the map that gave the buckets to the core.
-    #[schemars(schema_with = "epochs")]
+    #[schemars(schema_with = "buckets_by_epoch_schema")]
     pub epochs: BTreeMap<String, String>,
 }
 
@@ -189,8 +188,9 @@ fn bucket_count_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "integer", "enum": [1024] })
 }
 
-/// Returns the schema of a core's buckets: a map from the `ShardMap` version that assigned them to a set like `0-3,9`.
-fn epochs(_: &mut SchemaGenerator) -> Schema {
+/// Returns the schema of a core's buckets by epoch, the `ShardMap` version that assigned them. Each value is a set such
+/// as `0-3,9`, of at most `BUCKETS_TEXT` characters.
+fn buckets_by_epoch_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
         "maxProperties": 1024,

@@ -1,5 +1,4 @@
-//! Reads the limits that an operator sets for a tenant. A tenant is a namespace, and the limits are annotations of
-//! the Namespace.
+//! Reads the limits that an operator sets for a tenant (a namespace) from the annotations of its Namespace.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -45,13 +44,12 @@ pub struct Unusable {
     pub why: String,
 }
 
-/// Returns the annotations of a Namespace that set limits and have invalid values. They are invalid for every
-/// gateway, whatever limits its flags set.
+/// Returns an error (`Unusable`) for each limit annotation of a Namespace that is invalid under any gateway flags.
 #[must_use]
 pub fn invalid_annotations(annotations: &BTreeMap<String, String>) -> Vec<Unusable> {
     // Assume some default rate: a burst annotation alone is valid if a gateway's flags set the rate.
-    let (requests_per_second, burst) = (1, 0);
-    let rate = rate(requests_per_second, burst);
+    let (requests_per_second, default_burst) = (1, 0);
+    let rate = rate(requests_per_second, default_burst);
     let defaults = Allowance {
         rate,
         ..Allowance::default()
@@ -60,7 +58,7 @@ pub fn invalid_annotations(annotations: &BTreeMap<String, String>) -> Vec<Unusab
     invalid
 }
 
-/// Returns a rate limit; a burst of 0 stands for twice `requests_per_second`. A rate of 0 gives `None`: no limit.
+/// Builds a rate limit from two settings. A rate of 0 means no limit (`None`), and a burst of 0 twice the rate.
 #[must_use]
 pub fn rate(requests_per_second: u32, burst: u32) -> Option<RateLimit> {
     let burst = if burst == 0 {
@@ -75,8 +73,8 @@ pub fn rate(requests_per_second: u32, burst: u32) -> Option<RateLimit> {
 }
 
 impl Allowance {
-    /// Replaces the limits in `self` by those that the annotations of a Namespace set. Also returns the annotations
-    /// with invalid values, which change nothing.
+    /// Overrides these limits by the annotations of a Namespace: `RATE`, `BURST`, and the idempotency `WINDOW`. Also
+    /// returns an error (`Unusable`) for each invalid annotation, which changes nothing.
     #[must_use]
     pub fn with(mut self, annotations: &BTreeMap<String, String>) -> (Self, Vec<Unusable>) {
         let mut unusable = Vec::new();

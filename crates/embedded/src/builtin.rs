@@ -47,8 +47,7 @@ pub(super) fn kinds() -> Vec<Kind> {
     BUILT_IN_KINDS.iter().map(BuiltInKind::to_kind).collect()
 }
 
-/// Returns the `OpenAPI` schema of a built-in kind, with the descriptions that `kubectl explain`
-/// shows. It is generated on demand, because it is large and rarely requested.
+/// Generates a built-in kind's `OpenAPI` schema for `kubectl explain`, on demand: it is large and rarely requested.
 pub(super) fn raw_schema(built_in: BuiltIn) -> Value {
     BUILT_IN_KINDS
         .iter()
@@ -71,7 +70,8 @@ impl BuiltInKind {
         }
     }
 
-    /// Builds the full description of this kind, from which the API serves it.
+    /// Builds the description from which the API serves this kind. `shelf` is its resource name in the store, `traits`
+    /// its origin, and `epoch` the revision of its CRD: 0, since a built-in kind has none.
     fn to_kind(&self) -> Kind {
         let has_status = matches!(self.built_in, BuiltIn::Namespace | BuiltIn::Definition);
         let is_cluster_scoped = matches!(
@@ -240,8 +240,7 @@ fn reference_column(name: &str, path: &str) -> Column {
     )
 }
 
-/// Returns the columns of `kubectl get events`, for both kinds of Event. The field paths are those of the core
-/// group, in whose form Events are stored.
+/// Returns the columns of `kubectl get events`. The paths are the core group's, in whose form all Events are stored.
 fn event_columns() -> Vec<Column> {
     let age_since = |name: &str, paths: &[&str]| {
         let paths = paths

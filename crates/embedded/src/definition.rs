@@ -199,8 +199,7 @@ fn check_names(definition: &Value) -> Vec<FieldError> {
     errors
 }
 
-/// Refuses a CRD in an API group of Kubernetes itself if the approval annotation is missing. Such a group may have
-/// been chosen by mistake.
+/// Refuses a CRD in one of Kubernetes' own API groups, a likely mistake, unless it has the approval annotation.
 fn check_approval_annotation(definition: &Value, group: &str) -> Option<FieldError> {
     let is_protected = ["k8s.io", "kubernetes.io"]
         .iter()
@@ -216,8 +215,9 @@ fn check_approval_annotation(definition: &Value, group: &str) -> Option<FieldErr
     })
 }
 
-/// Derives the kind that one version in a CRD's `spec` defines. `path` is the version's field path, for errors. `epoch`
-/// identifies this state of the CRD. `shelf` is the name under which the store keeps the objects.
+/// Builds the `Kind` for one `version` in a CRD's `spec`. `path` is the version's field path, for errors, and `epoch`
+/// the revision of the CRD. In the result, `shelf` is the resource name in the store, `traits` the kind's origin, and
+/// `status` says whether it has a status subresource.
 fn version_kind(
     spec: &Value,
     version: &Value,

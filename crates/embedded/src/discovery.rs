@@ -70,8 +70,7 @@ fn versions_by_group(registry: &Registry) -> BTreeMap<&str, Vec<&str>> {
     groups
 }
 
-/// Ranks a version as `k8s.io/apimachinery/pkg/version` does: stable before beta before alpha, the
-/// higher number first, everything else last.
+/// Ranks a version as `k8s.io/apimachinery/pkg/version` does: stable, beta, alpha, others; higher numbers first.
 pub(super) fn version_priority(version: &str) -> (u8, u64, u64) {
     let parse = || -> Option<(u8, u64, u64)> {
         let numbers = version.strip_prefix('v')?;

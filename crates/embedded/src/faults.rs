@@ -112,6 +112,7 @@ impl On {
         self
     }
 
+    /// Returns whether an API request matches. A field that is not set matches every request.
     fn matches(&self, verb: Verb, resource: &str, name: &str) -> bool {
         let accepts = |wanted: Option<&str>, actual| wanted.is_none_or(|wanted| wanted == actual);
         self.verb.is_none_or(|wanted| wanted == verb)
@@ -121,8 +122,7 @@ impl On {
 }
 
 impl Faults {
-    /// Injects `fault` into the next `count` API requests that the filter `on` matches. If several planned faults match
-    /// a request, the oldest one applies.
+    /// Injects `fault` into the next `count` API requests that match `on`. If several plans match, the oldest applies.
     pub fn plan(&self, count: usize, on: On, fault: Fault) {
         if count == 0 {
             return;
@@ -169,7 +169,8 @@ impl Faults {
 }
 
 impl Fault {
-    /// Returns the error with which this fault answers a request, or `None` if it only delays or loses the answer.
+    /// Returns the error response for this injected fault, or `None` if the fault only delays, withholds (`Silence`) or
+    /// loses the response. The word "planned" in a message marks the error as injected by a test.
     pub(super) fn refusal(self, resource: &str, name: &str) -> Option<Refusal> {
         let object = format!("{resource} {name:?}");
         let (code, reason, message) = match self {

@@ -132,8 +132,7 @@ fn split_field(text: &str) -> (String, &str) {
     (name, "")
 }
 
-/// Splits the text after a `[` of a `JSONPath` at the matching `]`. Returns what is inside the brackets, and the rest.
-/// Brackets within quotes don't count.
+/// Splits the text after a `JSONPath`'s `[` into what precedes and follows the matching `]`. Quoted ones don't count.
 fn split_bracket(text: &str) -> Result<(&str, &str), &'static str> {
     let mut quote = None;
     let mut depth = 0_u32;

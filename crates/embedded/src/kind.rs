@@ -39,8 +39,7 @@ pub struct Kind {
     pub traits: Traits,
     /// The columns of the table that `kubectl get` shows.
     pub(super) columns: Vec<Column>,
-    /// The field paths that a field selector may use besides `metadata.name` and
-    /// `metadata.namespace`.
+    /// The field paths that a field selector may use besides `metadata.name` and `metadata.namespace`.
     pub selectable: Vec<String>,
     /// The warning for clients that use this version; `None` unless it is deprecated.
     pub deprecation: Option<String>,
@@ -177,8 +176,7 @@ impl Kind {
         self.traits == Traits::BuiltIn(built_in)
     }
 
-    /// Returns an object's key in the store: `namespace/name`, or only the name for a cluster-wide object. Keys
-    /// sort as they do in etcd.
+    /// Returns an object's key in the store: `namespace/name`, or `name` if cluster-wide. Keys sort as in etcd.
     #[must_use]
     pub fn key(namespace: Option<&str>, name: &str) -> Box<str> {
         match namespace {

@@ -144,8 +144,7 @@ impl Server {
         })
     }
 
-    /// Starts an embedded API server that listens on no address and keeps its objects in memory only. It can be
-    /// reached only through [`Handle::client`].
+    /// Starts an embedded API server that keeps its objects in memory only, and serves only [`Handle::client`].
     #[must_use]
     pub fn in_memory(clock: Arc<dyn Clock>, tasks: &Tasks) -> Handle {
         start_in_memory(clock, Box::new(rand::random), tasks)
@@ -162,8 +161,7 @@ impl Server {
         start_in_memory(clock, Box::new(entropy), tasks)
     }
 
-    /// Starts an embedded API server that listens on no address and keeps its objects on `disk`, which may be a
-    /// simulated one.
+    /// Starts an embedded API server that listens on no address and keeps its objects on a real or simulated `disk`.
     ///
     /// # Errors
     /// The objects that are stored on `disk` can't be read.
@@ -203,8 +201,7 @@ fn start_in_memory(clock: Arc<dyn Clock>, entropy: Entropy, tasks: &Tasks) -> Ha
     }
 }
 
-/// Starts an API server with an object store that was read from `log_file`. `revision` is the last `resourceVersion` in
-/// that file.
+/// Starts an API server with a store that was read from `log_file`, whose last `resourceVersion` is `revision`.
 fn start_with_log(
     mut store: Store,
     (mut log_file, revision): (log::LogFile, u64),
@@ -242,8 +239,7 @@ impl Handle {
         self.endpoint.as_ref().map(|endpoint| endpoint.kubeconfig())
     }
 
-    /// Writes the kubeconfig with mode 0600. It is written to a file beside `path` first, which
-    /// then takes its place.
+    /// Writes the kubeconfig with mode 0600, to a file beside `path` that then takes its place.
     ///
     /// # Errors
     /// The kubeconfig can't be written. An existing file at `path` is then untouched.
@@ -259,8 +255,7 @@ impl Handle {
         self.api.faults.clone()
     }
 
-    /// Returns a token that is cancelled once the API server can't write its objects to disk any more.
-    /// [`Handle::failure`] then says why.
+    /// Returns a token that is cancelled once objects can't be written to disk. [`Handle::failure`] then says why.
     #[must_use]
     pub fn broken(&self) -> CancellationToken {
         self.api.broken()

@@ -38,8 +38,7 @@ const STOPPING: &str = "the server is stopping";
 
 /// Size in bytes below which the log is never compacted, because it can be read in a few milliseconds.
 const COMPACT_FROM: u64 = 8 * 1024 * 1024;
-/// Factor by which the log may outgrow its live content before it is compacted. Writing it
-/// anew then costs a fraction of the writes so far.
+/// Factor by which the log may outgrow its live content, so that compaction costs a fraction of the writes so far.
 const COMPACT_FACTOR: u64 = 4;
 
 /// Maximum number of bytes that may wait to be written to disk. A slow disk takes some seconds for them.
@@ -57,7 +56,7 @@ pub(super) struct Log {
 
 #[derive(Debug, Default)]
 struct Pending {
-    /// Encoded changes, behind room for a [`mark`]. Beyond [`MAX_PENDING`] bytes, requests are answered 429.
+    /// Encoded changes, behind room for a sync marker. Beyond [`MAX_PENDING`] bytes, requests are answered 429.
     buffer: Vec<u8>,
     revision: u64,
     wakeups: Vec<Wakeup>,
@@ -88,6 +87,7 @@ pub enum Mistake {
 }
 
 impl Default for Settings {
+    /// Returns settings that compact the log only above `COMPACT_FROM` bytes, and inject no test bug (`mistake`).
     fn default() -> Self {
         Self {
             compact_from: COMPACT_FROM,
@@ -109,14 +109,14 @@ pub(super) struct LogFile {
 }
 
 impl LogFile {
-    /// Opens the object log in `folder` and puts its objects into the store. Also returns the `resourceVersion` of
-    /// the last change in it.
+    /// Opens the object log in `folder`, loads it into `store`, and also returns its last `resourceVersion`.
     pub(super) fn open(folder: &Path, store: &mut Store) -> Result<(Self, u64), Error> {
         let disk = Arc::new(RealDisk::open(folder)?);
         Self::open_on(disk, folder, Settings::default(), store)
     }
 
-    /// Opens the object log as [`LogFile::open`] does, but on any disk, such as a simulated one.
+    /// Opens or creates the object log on `disk`, replays its changes into `store`, and cuts off a torn tail. Also
+    /// returns the last `resourceVersion` in the log, which is 0 for a new one.
     pub(super) fn open_on(
         disk: Arc<dyn Disk>,
         folder: &Path,
@@ -130,7 +130,7 @@ impl LogFile {
         };
         let names = disk.list().map_err(disk_error("list the folder of"))?;
         if names.iter().any(|name| name == NEXT_FILE_NAME) {
-            // A crash came before this new file could take the old one's place.
+            // Remove the unfinished file of a compaction that a crash interrupted.
             disk.remove(NEXT_FILE_NAME)
                 .map_err(disk_error("remove what was to follow"))?;
         }
@@ -211,8 +211,7 @@ impl LogFile {
     /// false if the new file couldn't be written; then nothing has changed.
     ///
     /// # Errors
-    /// The directory can't be synced, so it is unknown which of the two files a
-    /// power cut would leave.
+    /// The directory can't be synced, so it is unknown which of the two files a power cut would leave.
     fn replace_with_snapshot(
         &mut self,
         revision: u64,
@@ -227,8 +226,7 @@ impl LogFile {
             Ok(new_file) => new_file,
             Err(error) => {
                 tracing::warn!(%error, folder = %self.folder.display(), "the object log can't be compacted; it is tried again");
-                // Remove the unfinished file, because it takes room. If that fails, the
-                // next start does it.
+                // Remove the unfinished file, because it takes room. If that fails, the next start does it.
                 drop(self.disk.remove(NEXT_FILE_NAME));
                 return Ok(false);
             }
@@ -255,8 +253,7 @@ impl LogFile {
                 buffer.clear();
             }
         }
-        // A sync marker declares everything before it durable. That holds here, because the file is synced before
-        // it replaces the old one.
+        // A sync marker declares all before it durable. That holds: the file is synced before it replaces the old one.
         let end_marker = sync_marker(size + byte_count(&buffer));
         buffer.extend_from_slice(&end_marker);
         file.write_at(size, &buffer)?;
@@ -360,8 +357,7 @@ impl Log {
                 }
                 if file.size > compaction_threshold {
                     let is_compacted = self.compact(&mut file, api)?;
-                    // After a failure wait until the file has grown, rather than trying
-                    // again with every write.
+                    // After a failure wait until the file has grown, rather than trying again with every write.
                     compaction_threshold = if is_compacted {
                         compaction_size(file.size)
                     } else {

@@ -69,8 +69,7 @@ pub(super) fn is_terminating(object: &Value) -> bool {
     !text(object, "deletionTimestamp").is_empty()
 }
 
-/// Brings an object's metadata into its canonical form: no unknown fields, no nulls, no empty maps and lists.
-/// Returns the paths of the unknown fields.
+/// Removes unknown fields, nulls, and empty maps and lists from an object's metadata. Returns the unknown paths.
 ///
 /// # Errors
 /// A field of the metadata has the wrong type (400).

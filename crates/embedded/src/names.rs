@@ -84,8 +84,7 @@ fn is_dns_label(label: &str) -> bool {
         && label.bytes().all(|byte| is_allowed(byte) || byte == b'-')
 }
 
-/// Returns whether `name` is valid as the part after the slash in a label key, or as a label value. The length is not
-/// checked.
+/// Returns whether `name` is valid as a label value, or after the slash in a label key. The length is not checked.
 fn is_name_part(name: &str) -> bool {
     begins_and_ends_with(name, |byte| byte.is_ascii_alphanumeric()) && name.bytes().all(is_key_byte)
 }

@@ -25,8 +25,7 @@ const API_VERSION_DESCRIPTION: &str = "APIVersion defines the versioned schema o
 const KIND_DESCRIPTION: &str = "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds";
 const METADATA_DESCRIPTION: &str = "Standard object's metadata. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#metadata";
 
-/// Answer to clients that want version 2 of the `OpenAPI` document in protobuf. It is a valid document (a
-/// `Document` of gnostic's `openapiv2`), but describes no kinds.
+/// Answer to requests for `OpenAPI` v2 in protobuf: a valid `Document` of gnostic's `openapiv2` without kinds.
 ///
 /// `kubectl apply` of a `List` insists on this form, to check each object itself before it sends
 /// any. It leaves a kind that it doesn't find here to the server, which checks all of them.
@@ -102,8 +101,7 @@ fn v2_document(store: &Store) -> Value {
     })
 }
 
-/// Returns the name of a kind's schema, such as `io.k8s.api.core.v1.ConfigMap` or
-/// `io.watcher.zen.v1.Ingestor`.
+/// Returns the name of a kind's schema, such as `io.k8s.api.core.v1.ConfigMap` or `io.watcher.zen.v1.Ingestor`.
 fn schema_name(kind: &Kind) -> String {
     let prefix = match (kind.traits, kind.group.split('.').next()) {
         (Traits::Custom, _) => kind.group.rsplit('.').collect::<Vec<_>>().join("."),

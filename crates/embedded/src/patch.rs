@@ -60,8 +60,7 @@ impl Patch {
     /// Applies the patch to `object`.
     ///
     /// # Errors
-    /// The object of a strategic merge patch is a custom resource (415), or an operation of the patch can't be done
-    /// (422).
+    /// A strategic merge patch is for a custom resource (415), or an operation of the patch can't be done (422).
     pub fn apply(&self, kind: &Kind, object: &mut Value) -> Result<(), Refusal> {
         match self {
             Self::Json(patch) => json_patch::patch(object, patch).map_err(|error| {
@@ -95,8 +94,7 @@ enum ListStrategy {
     MergeByKey(&'static str),
 }
 
-/// Returns how a strategic merge patch merges the list at `path`, as the `patchStrategy` and `patchMergeKey` tags
-/// of the Go types say.
+/// Returns how a strategic merge patch merges the list at `path`, by Go's tags `patchStrategy` and `patchMergeKey`.
 fn list_strategy(built_in: BuiltIn, path: &str) -> ListStrategy {
     match (built_in, path) {
         (_, "metadata.ownerReferences") => ListStrategy::MergeByKey("uid"),

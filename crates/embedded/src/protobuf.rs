@@ -186,8 +186,7 @@ fn fields_of(api_version: &str, kind: &str) -> Option<Fields> {
     })
 }
 
-/// Converts a request's body from protobuf to JSON. Returns `None` if it is broken, or of a kind that can't be
-/// read.
+/// Converts a request's body from protobuf to JSON. `None`: it is broken, or of a kind that can't be read.
 pub(super) fn decode(body: &[u8]) -> Option<Value> {
     // The body is a `runtime.Unknown`: field 1 is the `TypeMeta`, and field 2 the encoded object.
     let mut rest = body.strip_prefix(MAGIC)?;

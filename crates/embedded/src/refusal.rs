@@ -226,8 +226,7 @@ impl Refusal {
         Self::plain(410, "Expired", message)
     }
 
-    /// Creates a 410: the list to which a continue token belongs is not in the history any more, so the client must
-    /// begin its list anew.
+    /// Creates a 410: the list of a continue token has left the history, so the client must begin its list anew.
     #[must_use]
     pub fn continue_expired() -> Self {
         let message = "The provided continue parameter is too old to display a consistent list \
@@ -235,8 +234,7 @@ impl Refusal {
         Self::plain(410, "Expired", message)
     }
 
-    /// Creates a 504: the request asks for the `resourceVersion` `asked`, which is newer than any that exists. The
-    /// client may try again after a second.
+    /// Creates a 504: the `resourceVersion` `asked` is newer than any that exists. The client may retry after a second.
     #[must_use]
     pub fn version_too_large(asked: u64, current: u64) -> Self {
         let message = format!("Timeout: Too large resource version: {asked}, current: {current}");

@@ -37,7 +37,8 @@ impl Registry {
         self.epoch
     }
 
-    /// Replaces all served versions of the custom resource `plural.group` by `kinds`. A kind's `shelf` is that name.
+    /// Replaces all served versions of a custom resource by `kinds`. `resource` is the CRD's name, `plural.group`,
+    /// which each of its kinds has in the field `shelf`. An empty list unregisters the resource.
     pub(super) fn replace(&mut self, resource: &str, kinds: Vec<Kind>) {
         self.kinds
             .retain(|_, kind| &*kind.shelf != resource || !kind.is_custom());
@@ -68,8 +69,7 @@ impl Registry {
         kinds.filter(move |kind| kind.group == group && kind.version == version)
     }
 
-    /// Returns each resource once, in any of its versions. That is enough to find all stored objects, because the
-    /// versions of a resource share them.
+    /// Returns each resource once, in any version. That finds all stored objects, since the versions share them.
     #[must_use]
     pub(super) fn resources(&self) -> Vec<Arc<Kind>> {
         let mut seen = BTreeMap::new();

@@ -33,8 +33,7 @@ struct FieldRule {
 }
 
 impl Selector {
-    /// Parses a label selector and a field selector for a kind. Empty texts select everything. With a `name`, only
-    /// the object of that name is selected.
+    /// Parses a kind's label and field selectors. Empty texts select everything, and a `name` only that object.
     ///
     /// # Errors
     /// A selector can't be understood, or names a field by which objects of this kind can't be selected (400).
@@ -119,8 +118,7 @@ fn parse_field_term(kind: &Kind, term: &str) -> Result<FieldRule, Refusal> {
     })
 }
 
-/// Returns the path in the object for a field selector's left side, `label`. `None`: the kind can't be selected by that
-/// field.
+/// Returns the path in the object for a field selector's left side, `label`. `None`: that field isn't selectable.
 fn field_path(kind: &Kind, label: &str) -> Option<JsonPath> {
     if matches!(label, "metadata.name" | "metadata.namespace") {
         return Some(JsonPath::from_fields(label));
@@ -180,7 +178,7 @@ fn split_escaped(text: &str) -> Vec<String> {
     terms
 }
 
-/// Returns why an API server can't parse a label selector, or `None` if it can.
+/// Returns the error that an API server gives for the label selector `selector`, or `None` if it parses.
 #[must_use]
 pub fn unreadable(labels: &str) -> Option<String> {
     // Real API servers accept the operators `<` and `>`, which this parser lacks, so such selectors pass.

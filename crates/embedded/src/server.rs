@@ -28,8 +28,7 @@ use super::{
 };
 use base::tasks::Tasks;
 
-/// Maximum number of open connections; further ones wait in the listener's backlog. One user's tools open a few, a
-/// test suite some dozens.
+/// Maximum number of open connections; more wait in the listen backlog. A user opens a few, a test suite dozens.
 const MAX_CONNECTIONS: usize = 1024;
 /// How long a client may take for the TLS handshake, and for its headers.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);

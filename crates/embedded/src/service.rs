@@ -47,9 +47,8 @@ pub(super) fn body_too_large() -> Response<ResponseBody> {
 /// Maximum size of a request's body in bytes, the same as that of `kube-apiserver`.
 pub(super) const MAX_BODY: usize = 3 * 1024 * 1024;
 
-/// Maximum number of requests that are processed at once; further ones are answered 429, as by priority and
-/// fairness, whose default is 600 for a whole server. This bounds the memory for bodies and for changes that wait
-/// to be written.
+/// Maximum number of requests in progress; more are answered 429, as by priority and fairness, whose default is 600 for
+/// a whole server. This bounds the memory for bodies and for changes that wait to be written.
 const MAX_IN_FLIGHT: usize = 1024;
 
 /// Maximum number of open watches; further ones are answered 429. A watch takes some kilobytes and has no buffer.
@@ -58,8 +57,7 @@ const MAX_WATCHES: usize = 4096;
 /// Source of random bits, from which UIDs and generated names are made.
 pub(super) type Entropy = Box<dyn Fn() -> u128 + Send + Sync>;
 
-/// The embedded API server: its object store, the file that makes objects durable, and the channels that wake
-/// watches and requests.
+/// The embedded API server: its object store, its log on disk, and the channels that wake watches and requests.
 pub(super) struct Api {
     store: Mutex<Store>,
     clock: Arc<dyn Clock>,
@@ -133,8 +131,7 @@ impl Api {
         Some(self.log.as_ref()?.failure()?.to_string())
     }
 
-    /// Returns a token that is cancelled once objects can't be written to disk any more. An API without a disk
-    /// never cancels it.
+    /// Returns a token that is cancelled once objects can't be written to disk. Without a disk it never is.
     pub(super) fn broken(&self) -> CancellationToken {
         let token = self.log.as_ref().map(|log| log.broken.clone());
         token.unwrap_or_default()
@@ -273,8 +270,7 @@ impl Api {
         Ok(())
     }
 
-    /// Makes all changes up to the `resourceVersion` `revision` visible to clients, and wakes the watches and requests
-    /// that wait for them.
+    /// Makes all changes up to `revision` visible to clients, and wakes the watches and requests that wait for them.
     pub(super) fn publish(&self, revision: u64, wakeups: &[Wakeup]) {
         self.durable_revision.fetch_max(revision, Ordering::AcqRel);
         if wakeups.is_empty() {
@@ -318,8 +314,7 @@ impl Api {
         self.write_signal.send_modify(|_| {});
     }
 
-    /// Opens a watch and returns the stream of its events. Without a `resourceVersion` it begins with the objects
-    /// that exist.
+    /// Opens a watch and returns its stream of events. Without a `resourceVersion` it begins with existing objects.
     fn watch(
         self: &Arc<Self>,
         request: &WatchRequest,

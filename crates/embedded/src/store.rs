@@ -57,12 +57,12 @@ pub struct Limits {
     /// Maximum number of changes in the history. The server sustains several thousand writes a second, so this is
     /// the history of about a second. A watch that works is less than that behind.
     pub events: usize,
-    /// Maximum size of the objects in the history, in bytes. A change is stored as the whole object before it and
-    /// the whole object after it, and both count.
+    /// Maximum size of the history in bytes. Each change counts with the whole object before it and after it.
     pub bytes: usize,
 }
 
 impl Default for Limits {
+    /// Returns the default limits for each resource's watch history: 4,096 changes (`events`) and 8 MiB.
     fn default() -> Self {
         Self {
             events: 4096,
@@ -99,8 +99,8 @@ pub(super) struct Wakeup {
 }
 
 impl ObjectChange {
-    /// Returns the watches to wake for this change: those of the resource (`shelf`) that select the object, or all of
-    /// them if `for_all` is set. A change of a CRD also wakes all watches of the resource that it defines.
+    /// Returns the watches to wake for this change of a resource (`shelf` is its name): those that select the object's
+    /// `key`, or all (`key: None`) if `for_all` is set. A changed CRD also wakes all watches of its custom resource.
     pub(super) fn wakeups(&self) -> impl Iterator<Item = Wakeup> {
         let defined_resource = (&*self.shelf == CRD_RESOURCE).then(|| Wakeup {
             resource: Arc::from(&*self.key),
@@ -183,7 +183,7 @@ impl Store {
         &self.registry
     }
 
-    /// Returns the schema of a custom kind as its CRD has it, with all descriptions. `kind.shelf` is the CRD's name.
+    /// Returns a custom kind's schema from its CRD, with all descriptions. The field `shelf` has the CRD's name.
     #[must_use]
     pub fn raw_schema(&self, kind: &Kind) -> Option<Value> {
         let definition = self.stored_crd(&kind.shelf)?;
@@ -288,10 +288,11 @@ impl Store {
         encode(object)
     }
 
-    /// Stores an object, which must be in its storage version, and returns it as stored.
+    /// Stores an object, which must be in its storage API version, under its resource name (`shelf`) and `key`. Returns
+    /// it as stored, with a new `resourceVersion`.
     fn put(&mut self, kind: &Kind, key: &str, mut object: Value) -> Bytes {
         let bytes = self.encode_with_next_version(&mut object);
-        // The epoch identifies the state of the CRD that validated the object. A write in another API version was
+        // The epoch is the revision of the CRD that validated the object. A write in another API version was
         // validated by another schema, so it gets 0: reads then prune and default the object again.
         let epoch = if kind.version == kind.storage_version {
             kind.epoch
@@ -311,7 +312,8 @@ impl Store {
         bytes
     }
 
-    /// Removes an object and returns its last state.
+    /// Removes an object from its resource (`shelf` is its name), and returns its last state with a new
+    /// `resourceVersion`. The watch history keeps that state with the revision of the kind's CRD (`epoch`).
     fn remove(&mut self, kind: &Kind, key: &str, mut object: Value) -> Bytes {
         let bytes = self.encode_with_next_version(&mut object);
         let stored = StoredObject {
@@ -327,7 +329,8 @@ impl Store {
         bytes
     }
 
-    /// Writes or removes an object, and queues the change for watches and for the disk.
+    /// Writes or removes an object, and queues the change for watches and for the disk. Each time half of the
+    /// resource's history is new, all its watches are woken, so that idle ones don't fall out of it.
     fn record_change(
         &mut self,
         resource: &Arc<str>,
@@ -351,8 +354,7 @@ impl Store {
         });
     }
 
-    /// Returns whether a CRD's spec or conditions have changed. Only then must watches of its kinds end and stored
-    /// objects be checked again.
+    /// Returns whether a CRD's spec or conditions changed. Only then must its watches end and objects be rechecked.
     fn has_crd_changed(&self, key: &str, crd: &Value) -> bool {
         let old = self.stored_crd(key).unwrap_or_default();
         let differs = |pointer: &str| old.pointer(pointer) != crd.pointer(pointer);
@@ -384,8 +386,7 @@ fn encode(object: &Value) -> Bytes {
     Bytes::from(text.into_boxed_slice())
 }
 
-/// Writes numbers as Go's `encoding/json` does. A whole number has no fraction, so that `5.0`,
-/// which an integer field accepts, is `5` for every reader.
+/// Writes whole numbers without a fraction, as Go does, so that an integer field's `5.0` is `5` for every reader.
 struct GoNumbers;
 
 impl serde_json::ser::Formatter for GoNumbers {
@@ -435,8 +436,7 @@ fn is_served_as_stored(kind: &Kind, stored: &StoredObject) -> bool {
     is_same_schema && !kind.is(BuiltIn::Event)
 }
 
-/// Returns a stored object as JSON in the API version of `kind`. If the object is stored in exactly this form, the
-/// stored bytes are shared and not copied.
+/// Returns a stored object as JSON in the API version of `kind`. If it is stored in that form, its bytes are shared.
 fn encode_for_client(kind: &Kind, stored: &StoredObject) -> Bytes {
     if is_served_as_stored(kind, stored) {
         stored.bytes.clone()

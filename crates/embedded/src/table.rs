@@ -21,8 +21,7 @@ pub(super) fn for_page(kind: &Kind, page: &Page, row_content: RowContent, now: M
     table(kind, &list_metadata(page), &rows, with_columns)
 }
 
-/// Returns one change of a watched object as a table of one row, for `kubectl get --watch`. Only the first table of
-/// a watch names the columns.
+/// Returns a watched change as a one-row table, for `kubectl get --watch`. Only a watch's first names the columns.
 pub(super) fn for_watch_event(
     kind: &Kind,
     object: &Bytes,

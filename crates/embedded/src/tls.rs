@@ -145,6 +145,7 @@ impl Identity {
         Ok(())
     }
 
+    /// Builds the TLS settings, with HTTP/2 and HTTP/1.1. `Error::Kept`: the stored certificate or key is unusable.
     pub(super) fn server_config(&self) -> Result<Arc<ServerConfig>, Error> {
         let unusable = |source: Box<dyn std::error::Error + Send + Sync>| Error::Kept {
             folder: self.folder.clone(),

@@ -17,7 +17,6 @@ pub(super) fn list_metadata(page: &Page) -> Value {
     metadata
 }
 
-/// Returns only an object's metadata.
 pub(super) fn metadata_only(object: &Bytes) -> Value {
     let value: Value = serde_json::from_slice(object).unwrap_or_default();
     json!({

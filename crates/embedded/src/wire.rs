@@ -92,8 +92,7 @@ pub(super) struct WatchRequest {
     pub(super) target: Target,
     pub(super) labels: String,
     pub(super) fields: String,
-    /// The version after which the watch begins; `None` or 0 begins with the
-    /// objects that exist now.
+    /// The version after which the watch begins; `None` or 0 begins with the objects that exist now.
     pub(super) version: Option<u64>,
     pub(super) allow_bookmarks: bool,
     /// If true, send the objects that exist now first, followed by a bookmark.

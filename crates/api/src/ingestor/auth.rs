@@ -1,5 +1,4 @@
-//! Settings by which an Ingestor's endpoint verifies requests (`auth`), with one type for each authentication
-//! scheme.
+//! Settings by which an Ingestor's endpoint verifies requests (`auth`), with one type for each scheme.
 
 use std::slice;
 

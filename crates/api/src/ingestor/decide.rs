@@ -46,7 +46,8 @@ pub struct Field {
     pub default: Option<String>,
 }
 
-/// Returns the schema of a field's `map` in `normalize`, which replaces results of its expression by other values.
+/// Returns the schema of `normalize.<field>.map`, a lookup table that translates the results of the field's expression.
+/// `MAP_ENTRIES` limits its size, and `CONSTANT` is the maximum length of a constant value.
 fn replacements_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object",
@@ -200,6 +201,8 @@ pub struct ObservationOutput {
     pub max_per_minute: Option<u32>,
 }
 
+/// Returns the schema of the labels for Observations: at most `LABELS` entries. Keys have at most `QUALIFIED_NAME`
+/// characters. Values have at most `LABEL`, and match the pattern `LABEL_VALUE`.
 fn labels_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object",

@@ -1,5 +1,4 @@
-//! Summarizes the statuses of the Ingestors that follow objects or logs of the cluster, for commands that show the
-//! whole fleet.
+//! Summarizes the statuses of the Ingestors that follow objects or logs, for commands that show the whole fleet.
 
 use std::cmp::Reverse;
 
@@ -7,8 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Gap, Ingestor, Missed};
 
-/// Maximum number of Ingestors that `zen-fabric status` lists by name, among those that follow objects or logs of
-/// the cluster: as many as fit on a screen.
+/// Maximum number of Ingestors that follow objects or logs which `zen-fabric status` lists by name: a screenful.
 const MAX_LISTED: usize = 20;
 
 /// Summary of the Ingestors that follow objects or logs.
@@ -42,7 +40,8 @@ pub struct Follower {
 }
 
 impl Follower {
-    /// Returns the progress of an Ingestor that follows objects or logs; `None` if it has a webhook, or is disabled.
+    /// Reads the progress (`Follower`) of an Ingestor that follows objects or logs from its status: the versions or
+    /// lines seen, its lag, and the last period with missed changes. `None`: it has a webhook, or is disabled.
     fn for_ingestor(ingestor: &Ingestor) -> Option<Self> {
         ingestor.spec.source.in_cluster()?;
         if !ingestor.spec.enabled {
@@ -60,11 +59,11 @@ impl Follower {
         })
     }
 
-    /// Returns a sort key that puts the Ingestors that need attention first: those that lag for longest, then those
-    /// that missed changes most recently, then the busiest. The timestamps share one format, so they sort as strings.
+    /// Returns a sort key for Ingestors that follow objects or logs: longest lag first, then most recently missed
+    /// changes, then most versions or lines `seen`. The timestamps share one format, so they sort as strings.
     fn urgency_key(&self) -> impl Ord + use<> {
         let behind_since = self.behind_since.clone();
-        // Ignore a gap that skipped only intermediate versions: each object's newest version became an event.
+        // `Replaced` gaps are harmless: only intermediate versions were missed, and the newest one became an event.
         let gap = self.last_gap.as_ref();
         let gap = gap.filter(|gap| gap.missed != Missed::Replaced);
         let gap_end = gap.map(|gap| gap.until.clone());
@@ -77,8 +76,8 @@ impl Follower {
     }
 }
 
-/// Summarises how well Ingestors keep up with the objects or logs that they follow: how many there are, how many
-/// are behind, and details of the first few. Disabled Ingestors and those with a webhook are ignored.
+/// Summarizes the "followers", the enabled Ingestors that watch objects or logs of the cluster: how many there are, how
+/// many lag behind, and the progress of the most urgent ones (`first`).
 #[must_use]
 pub fn followers<'a>(ingestors: impl IntoIterator<Item = &'a Ingestor>) -> Followers {
     let all = ingestors.into_iter().filter_map(Follower::for_ingestor);

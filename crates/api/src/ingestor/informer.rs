@@ -74,8 +74,7 @@ fn group(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
 /// Maximum length of an object's `resourceVersion`, in characters: the digits of 2^64.
 const MAX_VERSION: usize = 20;
 
-/// Maximum length of a list's continue token, in characters. The token has the key at which the next page begins,
-/// as base64.
+/// Maximum length of a list's continue token, in characters. It has the next page's first key, as base64.
 const MAX_TOKEN: usize = 4_096;
 
 /// Progress in following objects or logs of the cluster. It starts anew when the settings of what is followed change.

@@ -1,5 +1,4 @@
-//! Describes how Ingestors that follow objects of the cluster differ from those that follow logs, except for how
-//! the objects and logs are read.
+//! Describes how Ingestors that follow objects differ from those that follow logs, apart from how these are read.
 
 use serde::Serialize;
 
@@ -77,7 +76,8 @@ impl<'a> ClusterSource<'a> {
         }
     }
 
-    /// Returns advice for the user if the cluster doesn't have the kind that the Ingestor follows.
+    /// Returns the hint for the user when the API server doesn't serve the watched resource. For Pod logs (`Lines`),
+    /// that means an API server without Pods.
     #[must_use]
     pub const fn advice_without_kind(self) -> &'static str {
         match self {
@@ -88,7 +88,8 @@ impl<'a> ClusterSource<'a> {
         }
     }
 
-    /// Returns why the `body` of this Ingestor's events has no field `name`; `None` if it may have one.
+    /// Explains why an expression can't read `body.<name>`; `None` if it can. For Pod logs (`Lines`), the body is a
+    /// line of text, so JSON in it must be decoded first.
     #[must_use]
     pub fn lacks_field(self, name: &str) -> Option<String> {
         match self {
@@ -99,7 +100,8 @@ impl<'a> ClusterSource<'a> {
         }
     }
 
-    /// Returns an explanation why no event of this Ingestor has a header called `name`; `None`: events may have it.
+    /// Explains why no event of this source has the header `name`; `None` if one may have it. Pod logs (`Lines`) have
+    /// `cut` on a truncated line. Objects have `change` only if the Ingestor sets `informer.deletions`.
     #[must_use]
     pub fn lacks_header(self, name: &str) -> Option<String> {
         match (self, name) {

@@ -1,5 +1,4 @@
-//! Settings of four authentication schemes, most of which use public keys: JSON Web Tokens, signed HTTP requests,
-//! client certificates and Amazon SNS.
+//! Settings of four schemes that mostly use public keys: JWTs, signed HTTP requests, client certificates, Amazon SNS.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,4 @@
-//! Entries for refused requests in an Ingestor's status. The Ingestor's owner finds the reason there, because the
-//! sender isn't told.
+//! Entries for refused requests in an Ingestor's status. They tell its owner the reason, which the sender isn't told.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

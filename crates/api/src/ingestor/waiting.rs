@@ -40,8 +40,8 @@ pub struct Missing {
     pub events: i64,
 }
 
-/// Returns the gateways that don't answer although events wait in their journals, sorted by name. `statuses` are
-/// those of the Ingestors.
+/// Returns the unreachable ("missing") gateways in whose journals events wait, sorted by name. Each Ingestor's
+/// `status.waiting` has its backlog in each gateway, and these are summed up.
 #[must_use]
 pub fn missing<'a>(statuses: impl IntoIterator<Item = &'a IngestorStatus>) -> Vec<Missing> {
     let mut by_gateway: BTreeMap<&str, Missing> = BTreeMap::new();

@@ -18,14 +18,13 @@ const MAGIC: &[u8; 16] = b"zen-fabric-api1\n";
 /// request's body, or twice that size with the default values that the server adds.
 const MAX_RECORD: usize = 16 * 1024 * 1024;
 
-/// First bytes of a [`mark`]. The record of an object begins with its length, which is never so large.
+/// First bytes of a sync marker. The record of an object begins with its length, which is never so large.
 const SYNC_MARKER_PREFIX: [u8; 4] = [0xff; 4];
 
-/// Length in bytes of a [`mark`]: [`MARK`], an offset and a checksum.
+/// Length in bytes of a sync marker: [`SYNC_MARKER_PREFIX`], an offset and a checksum.
 pub(super) const SYNC_MARKER_LEN: usize = 16;
 
-/// Returns the sync marker to write before a batch of records. It records that the object log was durable up to
-/// `offset` when the batch was written.
+/// Returns the sync marker for a batch of records. It says that the log was durable up to `offset` at that time.
 pub(super) fn sync_marker(offset: u64) -> [u8; SYNC_MARKER_LEN] {
     let mut marker = [0; SYNC_MARKER_LEN];
     let checksum = crc32c::crc32c(&offset.to_le_bytes()).to_le_bytes();
@@ -53,7 +52,7 @@ pub(super) fn header(revision: u64) -> Vec<u8> {
 }
 
 /// Appends the record of an object's change to `buffer`. The layout is: length, CRC-32C, `resourceVersion`, resource
-/// name (`shelf`), key, a flag that is 0 for a deletion, and the object.
+/// name (`shelf`, such as `secrets`), key, a flag that is 0 for a deletion, and the object.
 pub(super) fn encode(buffer: &mut Vec<u8>, change: &ObjectChange) {
     let start = buffer.len();
     // Reserve room for the length and the checksum, which are filled in last.
@@ -162,7 +161,7 @@ fn decode(rest: &mut Bytes) -> Option<ObjectChange> {
         shelf: resource.into(),
         key: key.into(),
         object: has_object.then_some(payload),
-        // A change that is read from disk wakes no watches.
+        // `for_all` would wake all watches of the resource (`shelf`), but none exist while the log is read.
         for_all: false,
     })
 }

@@ -1,5 +1,4 @@
-//! Describes the validation errors of single fields, in the words of
-//! `k8s.io/apimachinery/pkg/util/validation/field`.
+//! Describes validation errors of single fields, in the words of `k8s.io/apimachinery/pkg/util/validation/field`.
 
 use serde_json::{Value, json};
 
@@ -40,8 +39,7 @@ with_names! {
 }
 
 impl Fault {
-    /// Returns whether a validation error of this type makes the server skip the CRD's CEL rules, as kube-apiserver's
-    /// `hasBlockingErr` does.
+    /// Returns whether an error of this type makes the server skip the CRD's CEL rules, as `hasBlockingErr` does in Go.
     #[must_use]
     pub const fn blocks_rules(self) -> bool {
         matches!(
@@ -125,6 +123,7 @@ impl FieldError {
         Self::new(path, Fault::TooMany, body)
     }
 
+    /// Creates the validation error of the field at `path`, from the error's type (`fault`) and message (`body`).
     fn new(path: impl Into<String>, fault: Fault, body: String) -> Self {
         Self {
             path: path.into(),

@@ -10,8 +10,7 @@ use crate::{
     value::join_path,
 };
 
-/// Maximum number of validation errors that are reported for one object. The rest is left out, so that a hostile
-/// object can't cause a large answer.
+/// Maximum number of validation errors reported for one object, so that a hostile one can't cause a large answer.
 const MAX_ERRORS: usize = 100;
 
 impl Schema {
@@ -74,8 +73,7 @@ impl Schema {
     ) {
         for (name, child) in map {
             let old = old.and_then(|old| old.get(name));
-            // Skip what is unchanged before building a path, because most of an
-            // update is unchanged.
+            // Skip what is unchanged before building a path, because most of an update is unchanged.
             if old != Some(child)
                 && let Some(schema) = self.field_schema(name)
             {

@@ -9,8 +9,7 @@ impl Schema {
         self.nullable || (self.json_type.is_none() && !self.int_or_string)
     }
 
-    /// Adds defaults to all objects within `value`. A null that the schema doesn't allow counts as
-    /// absent: it becomes the default, or is removed.
+    /// Adds defaults to all objects within `value`. A null that the schema forbids becomes the default, or is removed.
     pub(crate) fn fill_defaults(&self, value: &mut Value) {
         match value {
             Value::Object(map) => {

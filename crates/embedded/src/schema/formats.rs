@@ -1,5 +1,4 @@
-//! Checks whether texts and numbers have the `format` that their schema names. A text of an unknown format is
-//! always valid, as for a real API server.
+//! Checks texts and numbers against their schema's `format`. An unknown format accepts any text, as on a real server.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 

@@ -12,7 +12,7 @@ use crate::{
     value::{ValueExt as _, join_path},
 };
 
-/// Position of a node in a CRD's schema: its depth, and whether it must fulfil the rules for structural schemas.
+/// Context of a node in a CRD's schema: its depth, and whether it must fulfil the rules for structural schemas.
 #[derive(Clone, Copy)]
 pub(super) struct NodePosition {
     depth: usize,
@@ -43,7 +43,7 @@ impl NodePosition {
         }
     }
 
-    /// Returns the position of a schema in `allOf`, `anyOf`, `oneOf` or `not`.
+    /// Returns the context for a schema in `allOf`, `anyOf`, `oneOf` or `not`, which needn't declare a `type`.
     fn branch(self) -> Self {
         Self {
             strictness: Strictness::Loose,
@@ -136,8 +136,7 @@ fn parse_additional(
     }
 }
 
-/// Refuses a default value in a CRD's schema that the schema itself doesn't allow. It would make every object
-/// invalid that gets the default.
+/// Refuses a default that its own schema doesn't allow, since it would make every object invalid that gets it.
 fn check_default(schema: &Schema, path: &str, errors: &mut Vec<FieldError>) {
     let Some(default) = &schema.default else {
         return;

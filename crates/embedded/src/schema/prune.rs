@@ -6,8 +6,7 @@ use super::{AdditionalProperties, Schema};
 use crate::value::join_path;
 
 impl Schema {
-    /// Removes unknown fields and returns their paths. `apiVersion`, `kind` and `metadata` of the
-    /// object itself are kept.
+    /// Removes unknown fields and returns their paths. The root's `apiVersion`, `kind` and `metadata` are kept.
     pub(crate) fn prune(&self, object: &mut Value) -> Vec<String> {
         let mut unknown_paths = Vec::new();
         let is_root = true;

@@ -25,8 +25,7 @@ pub(super) struct Rule {
     field_path: Option<String>,
     is_transition: bool,
     optional_old_self: bool,
-    /// The fields of `self` and `oldSelf` that the rule names; `None` if it may
-    /// look at any of them.
+    /// The fields of `self` and `oldSelf` that the rule names; `None` if it may look at any of them.
     fields_read: Option<BTreeSet<Arc<str>>>,
 }
 

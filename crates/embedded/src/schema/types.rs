@@ -1,6 +1,5 @@
-//! Checks CEL rules before they run: finds fields that the schema doesn't have, and rules that
-//! don't give a bool. A definition with such a rule is refused, as by a real server. Other mistakes
-//! are not found here, and the rule fails when it runs.
+//! Checks CEL rules before they run, for fields that the schema doesn't have and results that are no bool. A CRD with
+//! such a rule is refused, as by a real server. A rule with other mistakes fails when it runs.
 
 use cel::{Program, Type, Variable};
 
@@ -92,6 +91,7 @@ impl cel::Schema for SchemaNode<'_> {
     }
 }
 
+/// Returns the CEL type of a nested value that `schema` describes. Only the root has implicit fields like `metadata`.
 const fn child_type(schema: &Schema) -> Type<SchemaNode<'_>> {
     Type::Described(SchemaNode {
         schema,

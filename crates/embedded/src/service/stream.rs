@@ -29,23 +29,19 @@ use crate::{
     wire::{ResponseForm, WatchRequest},
 };
 
-/// Maximum number of changes that a watch sends in one chunk. This bounds the memory of a chunk, and how long the
-/// store is locked for it.
+/// Maximum number of changes in one chunk of a watch. This bounds a chunk's memory, and how long it locks the store.
 const BATCH: usize = 128;
 
-/// How often a watch without changes is sent a bookmark with the current version, as
-/// by the API server.
+/// How often a watch without changes is sent a bookmark with the current version, as by the API server.
 const BOOKMARK_EVERY: Duration = Duration::from_mins(1);
 
-/// How many seconds a watch lasts if the client doesn't say: `--min-request-timeout`
-/// of the API server.
+/// How many seconds a watch lasts if the client doesn't say: `--min-request-timeout` of the API server.
 const DEFAULT_TIMEOUT_SECONDS: u64 = 1800;
 
 /// Maximum timeout of a watch that a client may ask for, in seconds: a day, so that sums of times stay in range.
 const MAX_TIMEOUT_SECONDS: u64 = 86_400;
 
-/// Time before the end of a watch at which it sends its last bookmark, from which the client's next watch can go
-/// on.
+/// Time before a watch's end at which it sends its final bookmark, from which the client's next watch can go on.
 const LAST_BOOKMARK_LEAD: Duration = Duration::from_secs(2);
 
 /// First thing that a watch sends to the client.
@@ -73,6 +69,7 @@ pub(super) fn events(
     async_stream::stream! {
         let _permit = permit;
         let mut encoder = Encoder { watch, form, is_first: true, now: api.clock.now() };
+        // Subscribe to wakeups for the watched objects of the resource, whose name in the store is `shelf`.
         let mut subscription = api.wakers.subscribe(&encoder.watch.kind().shelf, &encoder.watch.scope());
         let mut cursor = match start {
             WatchStart::After(version) => version,
@@ -135,8 +132,7 @@ pub(super) fn events(
 /// Times at which a watch must send something or end although no object has changed.
 struct Timers {
     end: Pin<Box<Sleep>>,
-    /// When to send the last bookmark; `None` once it is sent, or if the watch is
-    /// too short for one.
+    /// When to send the final bookmark; `None` once it is sent, or if the watch is too short for one.
     last_bookmark: Option<Pin<Box<Sleep>>>,
     next_bookmark: Pin<Box<Sleep>>,
 }
@@ -161,7 +157,8 @@ impl Timers {
         }
     }
 
-    /// Waits until a watched object changes, a bookmark is due, or the watch must end.
+    /// Waits until a watched object changes, a bookmark is due, or the watch must end. Bookmarks are due periodically,
+    /// and a final one shortly before the timeout.
     async fn wait(&mut self, changes: &mut Receiver<u64>, stop: &CancellationToken) -> Woken {
         let last_bookmark = async {
             match &mut self.last_bookmark {

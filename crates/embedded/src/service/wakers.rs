@@ -43,8 +43,7 @@ impl Wakers {
     }
 
     /// Tells watches about changes up to the `resourceVersion` `revision`. A wakeup with a key reaches the watches of
-    /// the whole resource (`""`), of that object, and of its namespace. One without a key reaches all of the
-    /// resource's.
+    /// that object, its namespace, and the whole resource (`""`). One without a key reaches all of the resource's.
     pub(super) fn wake(&self, revision: u64, wakeups: &[Wakeup]) {
         let by_resource = self.0.lock();
         for Wakeup { resource, key } in wakeups {

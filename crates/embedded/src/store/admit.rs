@@ -89,13 +89,13 @@ fn check_type_meta(kind: &Kind, object: &mut Value) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Returns the refusal of unknown or repeated fields under `fieldValidation=Strict`. `patched_json` is the patched
-/// object if the request is a patch.
+/// Returns the refusal of unknown or repeated fields under `fieldValidation=Strict`. A patch gives `patched_json`.
 fn strict_refusal(kind: &Kind, problems: &[String], patched_json: Option<&str>) -> Refusal {
     let why = format!("strict decoding error: {}", problems.join(", "));
     match patched_json {
         Some(text) => {
             let error = FieldError::invalid_text("patch", text, why);
+            // This 422 names no object: the qualified kind, group, kind and name are empty.
             Refusal::invalid_as("", "", "", "", &[error])
         }
         None => Refusal::undecodable(kind, &why),
@@ -149,8 +149,7 @@ pub(super) fn validate(
     }
 }
 
-/// Returns the position at which data of a Secret or a `ConfigMap` stops being base64, as Go's
-/// decoder counts it.
+/// Returns the position at which data of a Secret or a `ConfigMap` stops being base64, as Go's decoder counts it.
 fn illegal_base64_offset(object: &Value) -> Option<usize> {
     let is_illegal = |byte: u8| !(byte.is_ascii_alphanumeric() || b"+/=".contains(&byte));
     let mut data = object.entries("data").chain(object.entries("binaryData"));

@@ -155,8 +155,7 @@ impl Store {
         self.finalize_terminating(context);
     }
 
-    /// Does what the controllers of a real cluster do for terminating namespaces and CRDs: deletes their objects,
-    /// and then removes them.
+    /// Deletes the objects of terminating namespaces and CRDs, and then these, as a real cluster's controllers do.
     pub(super) fn finalize_terminating(&mut self, context: &RequestContext) {
         for name in self.terminating.clone() {
             if !self.terminating.remove(&name) {
@@ -232,8 +231,7 @@ impl Store {
         true
     }
 
-    /// Deletes the objects of a kind whose key begins with `prefix`. Those with finalizers are only marked as
-    /// terminating.
+    /// Deletes a kind's objects whose key begins with `prefix`. Those with finalizers are only marked as terminating.
     fn delete_all(&mut self, context: &RequestContext, kind: &Kind, prefix: &str) {
         let resource = &kind.shelf;
         for (key, object) in decode_all(kind, self.objects(resource, prefix)) {

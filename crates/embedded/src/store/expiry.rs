@@ -1,5 +1,4 @@
-//! Removes Event objects an hour after their last write, as a real server does (`--event-ttl`). Otherwise a server
-//! that runs for weeks would fill with them.
+//! Removes Events an hour after their last write (`--event-ttl` of a real server), so that they don't pile up.
 
 use std::{collections::VecDeque, time::Duration};
 

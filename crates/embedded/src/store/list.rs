@@ -1,5 +1,4 @@
-//! Lists objects page by page, as they were at one `resourceVersion`. The cost of a page depends on the objects
-//! that it shows, not on those behind them.
+//! Lists objects page by page, as they were at one `resourceVersion`. A page's cost doesn't depend on later objects.
 
 use std::{cmp::Ordering, collections::BTreeMap};
 

@@ -11,15 +11,15 @@ use super::{
 };
 
 impl Store {
-    /// Returns the changes since the last call, in order. They must be made durable before any
-    /// client sees them.
+    /// Returns the changes since the last call, in order. They must be made durable before any client sees them.
     #[must_use]
     pub fn take_changes(&mut self) -> Vec<ObjectChange> {
         std::mem::take(&mut self.pending_changes)
     }
 
     /// Returns all objects as changes, CRDs first, from which [`Store::restore`] can rebuild the store. An object that
-    /// is older than its CRD's last change (the epochs differ) is pruned and defaulted by the current schema.
+    /// was written under an older revision (`epoch`) of its CRD is pruned and defaulted by the current schema. `shelf`
+    /// is the resource's name. `for_all` (wake all watches) is off, since a snapshot only goes to disk.
     #[must_use]
     pub fn snapshot(&self) -> Vec<ObjectChange> {
         let mut changes = Vec::with_capacity(self.count());
@@ -52,8 +52,8 @@ impl Store {
         changes
     }
 
-    /// Applies a change that was read from disk, to rebuild the store. `change.shelf` is the resource's name. A change
-    /// of a CRD also registers or removes the kinds that it defines.
+    /// Applies a change from disk to the resource named `change.shelf`. The watch history begins after it
+    /// (`opened_revision`), and the object counts as valid under the current revision (`epoch`) of its CRD.
     pub fn restore(&mut self, change: ObjectChange) {
         self.revision = self.revision.max(change.revision);
         self.opened_revision = self.revision;
@@ -64,6 +64,7 @@ impl Store {
                 .map(serde_json::from_slice::<Value>)
             {
                 Some(Ok(definition)) => self.register_crd(&definition),
+                // The CRD is deleted or unreadable, so its kinds are unregistered.
                 Some(Err(_)) | None => self.registry.replace(&change.key, Vec::new()),
             }
         }

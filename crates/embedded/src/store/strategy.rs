@@ -78,8 +78,7 @@ pub(super) fn prepare_write(kind: &Kind, object: &mut Value) {
     drop_nulls(kind, object);
 }
 
-/// Removes nulls from objects of built-in kinds. A real server decodes them into structures, where
-/// null is the same as absent.
+/// Removes nulls from objects of built-in kinds, because a real server's Go structures treat null as absent.
 fn drop_nulls(kind: &Kind, object: &mut Value) {
     if let (Traits::BuiltIn(_), Some(map)) = (kind.traits, object.as_object_mut()) {
         map.retain(|_, value| !value.is_null());
@@ -158,8 +157,7 @@ fn copy_field(from: &Value, to: &mut Value, field: &str) {
     }
 }
 
-/// Raises `metadata.generation` if anything but metadata has changed. The status counts only if the kind has no status
-/// subresource.
+/// Raises `metadata.generation` if anything but metadata changed. A status that is a subresource doesn't count.
 pub(super) fn bump_generation(kind: &Kind, object: &mut Value, old: &Value) {
     let affects_generation = |name: &str| match name {
         "metadata" | "apiVersion" => false,

@@ -29,12 +29,12 @@ impl Watch {
         &self.kind
     }
 
-    /// Returns the part of the resource that is watched, as a prefix of the objects' keys: empty for all objects, a
-    /// namespace, or one object.
+    /// Returns the key prefix of the watched objects: `""` for all, `ns/` for a namespace, `ns/name` or `name` for one.
     #[must_use]
     pub(crate) fn scope(&self) -> String {
-        // A name identifies one object if the kind is cluster-wide, or if the watch is for one namespace.
-        let is_name_unique = self.kind.namespaced != self.key_prefix.is_empty();
+        let has_namespace = !self.key_prefix.is_empty();
+        // A name identifies one object if the watch names a namespace exactly when the kind has namespaces.
+        let is_name_unique = self.kind.namespaced == has_namespace;
         let name = self.name.as_deref().filter(|_| is_name_unique);
         format!("{}{}", self.key_prefix, name.unwrap_or_default())
     }
@@ -82,8 +82,7 @@ impl Store {
     /// Prepares a watch. Its changes are read with [`Store::changes`].
     ///
     /// # Errors
-    /// The resource is not served (404), the request is for a subresource (405), or a selector can't be understood
-    /// (400).
+    /// The resource is not served (404), the request is for a subresource (405), or a selector is invalid (400).
     pub fn watch(&self, target: &Target, labels: &str, fields: &str) -> Result<Watch, Refusal> {
         let kind = self.kind(target)?;
         if target.part != Subresource::Whole {
@@ -107,12 +106,10 @@ impl Store {
             .is_ok_and(|kind| kind.epoch == watch.kind.epoch)
     }
 
-    /// Returns the objects that exist already, with the `resourceVersion` of that list. A watch that doesn't name a
-    /// version begins with them.
+    /// Returns the objects with which a watch without a version begins, and the `resourceVersion` of that list.
     ///
     /// # Errors
-    /// The objects can't be listed, for example because the history doesn't reach back to the `resourceVersion`
-    /// that the client asks for (410).
+    /// The objects can't be listed, for example because the history doesn't reach back to the requested version (410).
     pub fn initial_objects(
         &self,
         watch: &Watch,

@@ -19,11 +19,9 @@ use crate::{
     refusal::{FieldError, Refusal},
 };
 
-/// Maximum length of `metadata.generateName` that is kept in a generated name, so that the whole name is a valid
-/// DNS label.
+/// Maximum length of `metadata.generateName` that is kept, so that the generated name is a valid DNS label.
 const MAX_GENERATED_PREFIX: usize = 58;
-/// The letters of generated names, as in `k8s.io/apimachinery/pkg/util/rand`. There are no vowels,
-/// so that no words result.
+/// Letters of generated names, as in `k8s.io/apimachinery/pkg/util/rand`: no vowels, so that no words result.
 const GENERATED_LETTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
 
 /// An update of an existing object, before it is checked.
@@ -31,8 +29,7 @@ struct Update<'s> {
     stored: &'s StoredObject,
     dry_run: bool,
     warnings: Vec<String>,
-    /// True if the client sent a patch. In a patch, another UID is refused as a change of an immutable field, not as a
-    /// conflict.
+    /// True if the client sent a patch. There, another UID is refused as an immutable field, not as a conflict.
     is_patch: bool,
 }
 

@@ -1,5 +1,4 @@
-//! Reads JSON and remembers repeated fields. The last value of such a field counts, and clients
-//! that ask for strict validation are told.
+//! Reads JSON and records repeated fields, for clients that ask for strict validation. The last value counts.
 
 use std::fmt;
 
@@ -29,8 +28,8 @@ struct PathTracker<'t> {
 }
 
 impl PathTracker<'_> {
-    /// Extends the path of the current value by `step`. Returns the length of the path before, and a reader for the
-    /// value at the new path.
+    /// Appends `segment` (such as `.name` or `[0]`) to the current path, and returns a tracker for that child value.
+    /// Also returns the path's previous length, to which the caller truncates it afterwards.
     fn enter(&mut self, step: &str) -> (usize, PathTracker<'_>) {
         let parent_len = self.path.len();
         self.path.push_str(step);

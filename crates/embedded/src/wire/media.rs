@@ -1,5 +1,4 @@
-//! Reads the body of a request by its media type, and chooses the form of the answer by the types that the client
-//! accepts.
+//! Reads a request's body by its media type, and chooses the form of the answer by the client's `Accept`.
 
 use http::{HeaderMap, header};
 use serde_json::Value;
