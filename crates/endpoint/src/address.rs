@@ -1,13 +1,11 @@
-//! Finds the address of the client that has sent a request: the other end of the connection, or the client that a
-//! trusted proxy names.
+//! Finds a request's client address: the other end of the connection, or the client that a trusted proxy names.
 
 use core::net::IpAddr;
 
 use http::HeaderMap;
 use ipnet::{IpNet, Ipv4Net};
 
-/// Maximum number of entries that are read of `X-Forwarded-For`, from the right. Real chains of proxies have under
-/// ten.
+/// Maximum number of `X-Forwarded-For` entries that are read, from the right. Real proxy chains have under ten.
 const MAX_HOPS: usize = 32;
 
 /// Name of the header in which proxies write the address of the client for whom they forward a request.
@@ -32,10 +30,9 @@ pub fn unmapped(network: IpNet) -> IpNet {
     ipv4.map_or(network, IpNet::V4)
 }
 
-/// Returns the address of the client that has sent a request: `peer`, the other end of the connection, unless that
-/// is a trusted proxy. Then `X-Forwarded-For` is read from the right up to the first address that isn't a trusted
-/// proxy's, because the client may have invented the rest. If an entry isn't an address, the proxy that wrote it
-/// counts as the client.
+/// Returns a request's client address: `peer`, the other end of the connection, unless that is a trusted proxy. Then
+/// `X-Forwarded-For` is read from the right up to the first untrusted address, because the client may have invented the
+/// rest. If an entry isn't an address, the proxy that wrote it counts as the client.
 #[must_use]
 pub fn client(peer: IpAddr, headers: &HeaderMap, trusted: &[IpNet]) -> IpAddr {
     let peer = peer.to_canonical();

@@ -14,8 +14,7 @@ pub const ACCEPTED: &str = "gzip, zstd, deflate";
 /// Number of bytes that are unpacked of a compressed body before the limits for its size are checked again.
 const CHUNK_BYTES: usize = 64 * 1_024;
 
-/// Maximum window, in bytes, of a request's body that is compressed with zstd, as RFC 9659 sets it. The header of a
-/// zstd frame may ask for gigabytes.
+/// Maximum zstd window of a request's body, in bytes (RFC 9659). A frame's header may ask for gigabytes.
 const MAX_ZSTD_WINDOW: u64 = 8 * 1_024 * 1_024;
 
 /// Compression of a request's body, as `Content-Encoding` names it.

@@ -13,8 +13,7 @@ use serde_json::json;
 use api::ingestor::{Handshake, RateLimit};
 use verify::{Request, Verifier};
 
-/// Maximum length of a provider's challenge that the gateway repeats in its response, in characters. Microsoft's
-/// tokens are the longest, with some 200 characters.
+/// Maximum length of a challenge that the gateway echoes, in characters. The longest, Microsoft's, have some 200.
 const MAX_CHALLENGE: usize = 1_024;
 
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -62,13 +61,12 @@ impl HandshakeReply {
     }
 }
 
-/// Habits of a webhook provider that decide how its events are answered, and how repeated ones are recognized.
+/// Quirks of a webhook provider that decide how its events are answered, and how repeated ones are recognized.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Habits {
     /// True if the provider treats a 202 as a failure and sends the event again.
     pub wants_200: bool,
-    /// True if the provider puts an id or a time into each event's body, and none into a header. Two requests with
-    /// equal bodies are then the same delivery.
+    /// True if each body has an id or a time, and no header does. Equal bodies are then the same delivery.
     pub names_in_body: bool,
 }
 
@@ -79,7 +77,8 @@ pub const fn provider_habits(provider: Handshake) -> Habits {
             provider,
             Handshake::Meta | Handshake::Okta | Handshake::Zoom
         ),
-        // Microsoft Graph isn't listed, because it may send equal bodies for two changes of one object.
+        // These providers put an id or a time into each body, so equal bodies mean a repeated delivery. Microsoft Graph
+        // doesn't qualify: it may send equal bodies for two different changes of one object.
         names_in_body: matches!(
             provider,
             Handshake::Meta | Handshake::Okta | Handshake::Trello | Handshake::Zoom
@@ -97,8 +96,7 @@ pub fn needs_5xx(handshake: Option<Handshake>, headers: &HeaderMap) -> bool {
             .any(|name| headers.contains_key(*name))
 }
 
-/// Answers a provider's validation request that comes without a signature. `rate` is the endpoint's rate limit,
-/// which the answer may name.
+/// Answers a provider's unsigned validation request. `rate` is the endpoint's rate limit, which the answer may name.
 pub fn answer_unsigned(
     handshake: Handshake,
     head: &Parts,
@@ -167,7 +165,7 @@ pub enum Challenge {
     EventGrid(String),
 }
 
-/// Returns the provider's validation request that a body contains. `None`: the request is an event.
+/// Parses the challenge by which a provider tests the endpoint before it sends events. `None`: this is an event.
 pub fn parse_question(handshake: Handshake, headers: &HeaderMap, body: &[u8]) -> Option<Challenge> {
     match handshake {
         Handshake::Slack => {
@@ -210,8 +208,7 @@ impl Challenge {
         Some(HandshakeReply::json(&json!({ "validationResponse": code })))
     }
 
-    /// Returns the response to a signed validation request. `None`: Zoom expects a signed token, and none of the
-    /// `verifiers` can sign it.
+    /// Answers a signed validation request. `None`: none of the `verifiers` can sign the token that Zoom expects.
     pub fn answer(&self, verifiers: &[Verifier], request: Request<'_>) -> Option<HandshakeReply> {
         match self {
             Self::Ping => Some(HandshakeReply::text("")),
@@ -258,8 +255,7 @@ struct GridData {
     validation_code: String,
 }
 
-/// Returns the body if it is small enough to be a provider's test of the endpoint, which has a few hundred bytes.
-/// So larger bodies aren't parsed in vain.
+/// Returns the body unless it is too large for a challenge (a few hundred bytes), which saves parsing it in vain.
 fn if_small(body: &[u8]) -> Option<&[u8]> {
     (body.len() <= 4 * MAX_CHALLENGE).then_some(body)
 }
@@ -268,8 +264,7 @@ fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
 
-/// Returns whether a provider's challenge may be repeated in a response: it has only visible ASCII characters and
-/// spaces, and isn't too long.
+/// Returns whether a challenge is safe to echo: it isn't too long, and has only visible ASCII and spaces.
 fn is_safe_challenge(challenge: &str) -> bool {
     (1..=MAX_CHALLENGE).contains(&challenge.len())
         && challenge.bytes().all(|byte| matches!(byte, b' '..=b'~'))

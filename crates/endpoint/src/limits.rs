@@ -1,5 +1,4 @@
-//! Limits the rate of requests with token buckets: one for each endpoint, and one for each client address whose
-//! requests fail.
+//! Limits request rates with token buckets: one for each endpoint, and one for each client address with failures.
 //!
 //! The generic cell rate algorithm (GCRA) keeps one number per bucket: the theoretical arrival
 //! time, in nanoseconds since the gateway started. Time is a parameter.
@@ -34,8 +33,8 @@ impl Quota {
         }
     }
 
-    /// Checks whether the rate limit allows a request at `now`. `full_at` is the time at which the whole burst is
-    /// available again. Returns its new value, or else how long to wait. All times are in nanoseconds.
+    /// Checks whether the rate limit allows a request at `now`. `refilled_at` is when the token bucket is full again.
+    /// Returns its new value, or else how long to wait. All times are in nanoseconds.
     fn admit(self, full_at: u64, now: u64) -> Result<u64, Duration> {
         let next_full_at = full_at.max(now).saturating_add(self.interval_nanos);
         let refill_nanos = next_full_at.saturating_sub(now);
@@ -95,8 +94,8 @@ impl TokenBucket {
         self.quota.admit(full_at, nanos(now)).map(|_| ())
     }
 
-    /// Takes tokens for events that have already come, even if the bucket has too few. The next requests then wait
-    /// until the missing tokens are made up for.
+    /// Takes `tokens` even if the bucket has too few, so that later requests wait until the debt is paid. The bucket's
+    /// only state is the time at which it is full again (GCRA), so each token postpones that time by one interval.
     pub fn owe(&self, tokens: u64, now: Duration) {
         let cost = self.quota.interval_nanos.saturating_mul(tokens);
         let spend = |full_at: u64| full_at.max(nanos(now)).saturating_add(cost);
@@ -114,22 +113,18 @@ fn nanos(now: Duration) -> u64 {
     u64::try_from(now.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Number of shards of the table that remembers client addresses with failed requests. There are enough that two
-/// threads rarely need the same one.
+/// Number of separately locked shards of a [`FailureLimiter`]: enough that two threads rarely need the same one.
 const SHARDS: usize = 16;
 
-/// Maximum number of entries per shard in the table of client addresses with failed requests. All 65,536 take about
-/// 2 MiB. If a shard is full, the address that would be forgotten first is removed, because forgetting it changes
-/// least.
+/// Maximum number of entries per shard. All 65,536 take about 2 MiB. A full shard evicts the entry that would expire
+/// first, because that changes least.
 const MAX_PER_SHARD: usize = 4_096;
 
-/// Number of client addresses that are compared to find one to remove from a full table, so that a full table costs
-/// the same as an empty one.
+/// Number of entries that are compared to choose one to evict, so that a full table costs the same as an empty one.
 const EVICTION_SAMPLE: usize = 16;
 
-/// Longest time for which a client address can be made to wait because of failed requests. Thousands of requests
-/// may fail at the same moment, and each of them counts. But many clients may share the address, and must not be
-/// refused for long because of one of them.
+/// Longest wait that failed requests can impose on an address. Thousands may fail at once, and each counts. But many
+/// clients may share the address, and must not be refused for long because of one.
 const MAX_PENALTY: Duration = Duration::from_mins(1);
 
 /// Rate limits for failed requests, by client address. Only requests that failed a check count, because providers
@@ -147,10 +142,11 @@ pub struct Addresses {
     len: AtomicUsize,
 }
 
-/// Tenant name for requests that failed before their tenant was known.
+/// Tenant name for requests that failed before their tenant was known, and so count for all tenants.
 const NO_TENANT: &str = "";
 
 impl Addresses {
+    /// Creates a limiter that allows each client address a `quota` of failed requests per tenant.
     #[must_use]
     pub fn new(quota: Quota) -> Self {
         Self {
@@ -172,20 +168,19 @@ impl Addresses {
         self.len() == 0
     }
 
-    /// Checks, without counting, that an address hasn't failed so often that the endpoints of all tenants must
-    /// refuse it. If it has, returns how long it must wait.
+    /// Checks, without counting, the address's limit of failures that count for all tenants. The error is the wait.
     pub fn check(&self, address: IpAddr, now: Duration) -> Result<(), Duration> {
         self.admit(address, NO_TENANT, now)
     }
 
-    /// Checks, without counting, that an address hasn't failed so often that the endpoints of `tenant` must refuse
-    /// it. If it has, returns how long it must wait.
+    /// Checks, without counting, the address's limits for all tenants and for `tenant`. The error is the wait.
     pub fn check_at(&self, tenant: &str, address: IpAddr, now: Duration) -> Result<(), Duration> {
         self.check(address, now)?;
         self.admit(address, tenant, now)
     }
 
-    /// Checks, without counting, the address's limit of failed requests at one tenant. The error is the time to wait.
+    /// Checks that the token bucket for the address's failed requests to `tenant` has a token left, without taking it.
+    /// The error is the time to wait. A bucket is stored only as the uptime at which it is full again (GCRA).
     fn admit(&self, address: IpAddr, tenant: &str, now: Duration) -> Result<(), Duration> {
         if self.is_empty() {
             return Ok(());
@@ -195,14 +190,13 @@ impl Addresses {
         self.quota.admit(full_at, nanos(now)).map(|_| ())
     }
 
-    /// Counts a failed request of a client address towards its limit at all endpoints, whatever their tenant. It
-    /// counts even if the limit is already reached, because the request has been made.
+    /// Counts a failed request of an address for all tenants, even beyond the limit, since the request has been made.
     pub fn charge(&self, address: IpAddr, now: Duration) {
         self.charge_at(NO_TENANT, address, now);
     }
 
-    /// Counts a refused request of a client address towards its limit at the endpoints of `tenant` (namespace). A full
-    /// shard evicts, from a sample, the entry that would expire first.
+    /// Takes a token for a failed request from the bucket of this address and `tenant` (namespace), which postpones the
+    /// time at which the bucket is refilled (GCRA). A shard at capacity evicts the sampled entry that expires first.
     pub fn charge_at(&self, tenant: &str, address: IpAddr, now: Duration) {
         let key = self.key(address, tenant);
         let now = nanos(now);
@@ -224,7 +218,7 @@ impl Addresses {
         *full_at = next_full_at.min(max_full_at);
     }
 
-    /// Forgets an address's failed requests, except those that count only at the endpoints of one tenant.
+    /// Resets the address's count of failures that apply to all tenants. Its per-tenant counts are kept.
     pub fn forgive(&self, address: IpAddr) {
         if self.is_empty() {
             return;
@@ -235,7 +229,7 @@ impl Addresses {
         }
     }
 
-    /// Forgets client addresses whose failed requests are so long ago that they have no effect.
+    /// Removes the entries whose token bucket has refilled by `now`, because they no longer limit their address.
     pub fn sweep(&self, now: Duration) {
         let now = nanos(now);
         for shard in &self.shards {
@@ -251,7 +245,8 @@ impl Addresses {
         self.hasher.hash_one((network_of(address), tenant))
     }
 
-    /// Locks the shard for `key`. A shard maps keys to the time, in nanoseconds, at which their bucket is full again.
+    /// Locks the hash map stripe that holds `address_hash`. It maps such hashes to the time, in nanoseconds, at which
+    /// the address's token bucket is full again.
     fn shard(&self, key: u64) -> parking_lot::MutexGuard<'_, HashMap<u64, u64>> {
         let index = usize::try_from(key % 16).unwrap_or_default();
         let [first, ..] = &self.shards;
@@ -259,8 +254,7 @@ impl Addresses {
     }
 }
 
-/// Returns the network that counts as one client: an IPv4 address, or the /64 network of an IPv6 address, which
-/// belongs to one host.
+/// Returns the network that counts as one client: an IPv4 address, or an IPv6 /64, which belongs to one host.
 pub fn network_of(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(v6) => {

@@ -4,8 +4,7 @@ use http::{HeaderMap, HeaderName};
 
 const PREFER: HeaderName = HeaderName::from_static("prefer");
 
-/// Returns how many seconds the sender wants to wait until its event is processed, at most `max`. `None`: the
-/// request has no such preference, or its value isn't a number, which is ignored.
+/// Returns the seconds of `Prefer: wait`, at most `max`. `None`: the preference is absent or isn't a number.
 #[must_use]
 pub fn wait_seconds(headers: &HeaderMap, max: u64) -> Option<u64> {
     headers

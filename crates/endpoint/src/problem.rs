@@ -87,8 +87,7 @@ pub struct Inside {
     pub detail: Cow<'static, str>,
 }
 
-/// Rate limit that a sender has reached, for the headers `RateLimit` and `RateLimit-Policy`
-/// (draft-ietf-httpapi-ratelimit-headers-10).
+/// Exceeded rate limit, for the headers `RateLimit` and `RateLimit-Policy` (draft-ietf-httpapi-ratelimit-headers-10).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit {
     /// Scope of the rate limit: `endpoint` or `tenant`.
@@ -100,8 +99,7 @@ pub struct Limit {
 }
 
 impl Limit {
-    /// Describes a rate limit. `of` says for what it holds, `endpoint` or `tenant`. After `window`, the whole
-    /// `burst` is available again.
+    /// Describes a rate limit whose scope is `of` (`endpoint` or `tenant`). Its whole `burst` refills in `window`.
     #[must_use]
     pub fn of(of: &'static str, burst: u32, window: Duration) -> Self {
         let window = u32::try_from(window.as_secs()).unwrap_or(u32::MAX).max(1);
@@ -151,7 +149,7 @@ impl Kind {
         Self::Aborted,
     ];
 
-    /// Returns the usual HTTP status of the response.
+    /// Returns the default HTTP status for this refusal reason, which [`Problem::in_5xx`] may override.
     #[must_use]
     pub const fn status(self) -> StatusCode {
         match self {
@@ -172,6 +170,8 @@ impl Kind {
             | Self::EndpointLimited
             | Self::TenantLimited
             | Self::BacklogFull => StatusCode::TOO_MANY_REQUESTS,
+            // `NotInSync`: Ingestors aren't loaded yet. `Blind`: the API server refuses their watch. `Closed`: the
+            // endpoint lacks usable keys or rules.
             Self::Overloaded
             | Self::Draining
             | Self::JournalUnavailable
@@ -181,7 +181,8 @@ impl Kind {
         }
     }
 
-    /// Returns the word for this reason in metrics, the log and the Ingestor's status.
+    /// Returns the label of this refusal reason in metrics, the log and the Ingestor's status. `NotInSync`: the gateway
+    /// is still loading Ingestors. `Blind`: it may not watch them. `Closed`: the endpoint lacks usable keys or rules.
     #[must_use]
     pub const fn label(self) -> &'static str {
         match self {
@@ -213,7 +214,8 @@ impl Kind {
         }
     }
 
-    /// Returns the `type` in the JSON document that tells the sender why its request was refused.
+    /// Returns the RFC 9457 problem `type` for this refusal reason. All 503s share one type, including Ingestors that
+    /// aren't loaded yet (`NotInSync`) or can't be watched (`Blind`), and an endpoint without keys or rules (`Closed`).
     #[must_use]
     pub const fn urn(self) -> &'static str {
         match self {
@@ -280,8 +282,8 @@ impl Kind {
         !matches!(self.status().as_u16(), 409 | 429 | 503)
     }
 
-    /// Creates the refusal of a request for this reason, with an explanation for the sender. If a retry can usually
-    /// succeed, the refusal says when.
+    /// Builds the HTTP problem response for this refusal reason, with `detail` for the sender and the default
+    /// `Retry-After`. It has no exceeded rate limit (`limit`) and no operator-only note (`inside`) yet.
     #[must_use]
     pub fn because(self, detail: impl Into<Cow<'static, str>>) -> Problem {
         Problem {
@@ -294,8 +296,8 @@ impl Kind {
         }
     }
 
-    /// Returns how long a refused sender should wait before a retry: a second if the cause soon passes by itself,
-    /// such as a start, and five if it may last, such as a full disk or missing keys. `None`: a retry is no use.
+    /// Returns the default `Retry-After`: 1 s if the cause soon passes, such as a start (`NotInSync`), and 5 s if it
+    /// may last, such as a full disk, a forbidden watch (`Blind`) or missing keys (`Closed`). `None`: don't retry.
     #[expect(
         clippy::wildcard_enum_match_arm,
         reason = "a new kind is not worth a retry unless it says so"
@@ -337,6 +339,7 @@ impl Problem {
             | Rejected::UnknownKey
             | Rejected::Stale => Kind::Unauthorized.because("the request was not verified"),
         };
+        // The exact cause goes into `inside`, the note that only the log and the Ingestor's status show.
         problem.inside = Some(Box::new(Inside {
             reason: rejection.why.label(),
             detail: rejection.detail,
@@ -344,7 +347,7 @@ impl Problem {
         problem
     }
 
-    /// Changes a response status of 408 or 429 to 503, for a sender that retries only after a 5xx.
+    /// Returns the problem with a status of 408 or 429 replaced by 503, for a sender that retries only after a 5xx.
     #[must_use]
     pub fn in_5xx(mut self) -> Self {
         let retryable = [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT];
@@ -361,8 +364,8 @@ impl Problem {
         self.with_operator_reason(reason, detail)
     }
 
-    /// Adds an explanation that only the operator sees, under another `reason` than the label of the problem's
-    /// kind. This is for cases in which that label would suggest the wrong remedy.
+    /// Sets the internal note (`inside`), which the log and the Ingestor's status show and the sender never gets.
+    /// `reason` overrides the default reason label, for cases in which that label would suggest the wrong fix.
     #[must_use]
     pub fn with_operator_reason(
         mut self,
@@ -376,8 +379,8 @@ impl Problem {
         self
     }
 
-    /// Returns the reason and the explanation for the operator, or the sender's if the operator has none of its
-    /// own.
+    /// Returns the reason label and the detail for the log and the Ingestor's status. They come from the internal note
+    /// (`inside`) if there is one, and otherwise from what the sender is told.
     #[must_use]
     pub fn explained(&self) -> (&'static str, &str) {
         match &self.inside {

@@ -42,8 +42,9 @@ pub struct Delivery {
     pub key: Option<KeyHash>,
 }
 
-/// Returns the event's id for a verified request, and the key by which a repeated delivery is recognized. A request
-/// that names no id gets the id `generated_id`.
+/// Derives a verified request's event id, `<source>/<id>`, and its idempotency key. The first of these gives the id: a
+/// signed id, a signed time with the body, the idempotency header, the provider's id header, the body's digest
+/// (`by_content`). Without any, the id is `generated_id` and there is no key. `accepted` is the verifier's result.
 ///
 /// # Errors
 /// The header that names the delivery came twice, or is not 1 to 255 visible ASCII characters.
@@ -79,7 +80,7 @@ pub fn delivery(
         });
     };
     let key = key_for_id(ingestor, origin, &id);
-    // Some senders sign a new id for each retry, and name the event in a header. That name becomes the event's id.
+    // Some senders sign a new id for each retry, and put a stable id into the header `event_name`, which then wins.
     let event_name = scheme_header(accepted.event_name)?;
     let (origin, id) = event_name.map_or((origin, &*id), |name| (EVENT_NAME_ORIGIN, name));
     Ok(Delivery {
@@ -88,9 +89,8 @@ pub fn delivery(
     })
 }
 
-/// Returns the event's id and the key by which a repeated delivery is recognized, for an event that a gateway of
-/// another region has verified. The event's id is the same in every region, but the key belongs to this region's
-/// Ingestor.
+/// Rebuilds the idempotency key of an event that another region has verified and forwarded. The event's id is the same
+/// in every region, but the key depends on the UID of this region's Ingestor.
 #[must_use]
 pub fn handed_over_delivery(
     ingestor: &IngestorUid,
@@ -98,7 +98,8 @@ pub fn handed_over_delivery(
     headers: &HeaderMap,
 ) -> Delivery {
     let nonce = headers.get(zen::NONCE).and_then(|id| id.to_str().ok());
-    // An id is `<origin>/<id>`, or has no origin and no key. A named event gets its key from the signed nonce.
+    // An id is `<source>/<id>`, such as `github/72d3`. A generated id has no `/` and gets no key. An `event/` id came
+    // from an unsigned header of the `zen` scheme, so its key is made from that scheme's signed nonce instead.
     let key = match (event_id.split_once('/'), nonce) {
         (Some((EVENT_NAME_ORIGIN, _)), Some(nonce)) => Some(key_for_id(ingestor, zen::NAME, nonce)),
         (Some((origin, id)), _) => Some(key_for_id(ingestor, origin, id)),
@@ -117,14 +118,14 @@ pub enum Changed {
     Conflict,
     /// The delivery is a repeated one: this provider may write an event's body anew when it sends it again.
     Same,
-    /// The delivery is another event than the last one with this id. For example, a GitHub App and a repository's
-    /// hook send different bodies with the same unsigned id. [`with_body`] then computes an id and a key from that
-    /// id and the body.
+    /// The delivery is a new event, whose id and key [`with_body`] computes. For example, a GitHub App and a
+    /// repository's hook send different bodies with the same unsigned id.
     Other,
 }
 
-/// Returns how to treat this delivery if its id came before with another body: as the same event if the provider
-/// rewrites bodies on retries, as another event if the id is the provider's and unsigned, or else as a conflict.
+/// Decides what a reused event id with a different body means: a duplicate (`Same`) if the provider rewrites bodies on
+/// retries, a new event (`Other`) if the id is the provider's and unsigned, or else a conflict. `accepted` is the
+/// verifier's result. An event id begins with its source, as in `github/72d3` or `header/abc`.
 #[must_use]
 pub fn changed(policy: &Policy, accepted: &Accepted<'_>, delivery: &Delivery) -> Changed {
     let has_origin = |origin: &str| {
@@ -132,7 +133,7 @@ pub fn changed(policy: &Policy, accepted: &Accepted<'_>, delivery: &Delivery) ->
         id.is_some_and(|id| id.starts_with('/'))
     };
     let is_provider_id = has_origin(accepted.scheme);
-    // GitLab's own id header is also the default idempotency header, so its ids have the origin `header`.
+    // `unsigned_id` names the provider's id header. GitLab's is also the default idempotency header (`header/` ids).
     let is_provider_header = accepted
         .unsigned_id
         .is_some_and(|name| policy.header == name);
@@ -145,8 +146,8 @@ pub fn changed(policy: &Policy, accepted: &Accepted<'_>, delivery: &Delivery) ->
     Changed::Other
 }
 
-/// Computes the id of an event, and the key that recognizes its repeated deliveries, from the id that the sender
-/// gave it and the body. This is for senders that give several events with different bodies the same id.
+/// Derives a new event id and idempotency key from the sender's id (`<source>/<id>`) plus the body's digest. This tells
+/// events apart whose sender gives the same id to different bodies.
 #[must_use]
 pub fn with_body(ingestor: &IngestorUid, event_id: &str, payload: &PayloadDigest) -> Delivery {
     let origin = event_id.split_once('/').map_or("", |(origin, _)| origin);
@@ -163,7 +164,7 @@ pub fn with_body(ingestor: &IngestorUid, event_id: &str, payload: &PayloadDigest
     }
 }
 
-/// Returns the key that detects a repeated delivery of `id`. `origin` is the id's source: a scheme, header or content.
+/// Returns the idempotency key of `id`. `id_source` says where the id came from: a scheme, `header` or `content`.
 fn key_for_id(ingestor: &IngestorUid, origin: &str, id: &str) -> KeyHash {
     digest_key(&[ingestor.0.as_bytes(), origin.as_bytes(), id.as_bytes()])
 }

@@ -1,5 +1,4 @@
-//! Keeps the routing table, which finds the endpoint for the path of a request, and what the gateway knows of each
-//! endpoint.
+//! Keeps the routing table, which finds the endpoint for a request's path, and the state of each endpoint.
 //!
 //! A table is never changed: a change of a route makes another table, which shares all parts but that
 //! of the route, and swaps it in whole.
@@ -55,8 +54,7 @@ pub struct Route {
     pub state: State,
     /// Rate limit for the endpoint's verified requests.
     pub bucket: Arc<TokenBucket>,
-    /// True if the journal refused the last event because the Ingestor's part of the disk space is full. The
-    /// Ingestor's status reports it.
+    /// True if the last event was refused because the Ingestor's journal quota is full. Its status reports this.
     pub share_full: Arc<AtomicBool>,
     /// Record of whether only one region stores the endpoint's events although `spec.placement` asks for two.
     pub copies: Arc<Copies>,
@@ -80,8 +78,7 @@ pub enum State {
     Closed(Kind),
 }
 
-/// Recognizes requests that can't be verified at present, because they need an entry of `auth` whose keys can't be
-/// used.
+/// Recognizes requests that can't be verified now, because they need an entry of `auth` without usable keys.
 #[derive(Debug, Default)]
 pub struct UnusableAuth {
     /// Headers with the signature, key or password that the entries of `auth` without usable keys need.
@@ -90,9 +87,10 @@ pub struct UnusableAuth {
 }
 
 impl UnusableAuth {
-    /// Adds an entry of `auth` whose keys can't be used now, to recognize requests that only it could verify.
+    /// Records which credentials an `auth` entry without usable keys expects: header names, or a client certificate.
     pub fn add(&mut self, auth: &Auth) {
         if let Some(scheme) = Descriptor::find(auth) {
+            // The headers that may not be `stored` in the journal are those that carry credentials.
             let credentials = scheme.headers(auth).filter(|header| !header.stored);
             let names = credentials.filter_map(|header| header.to_name());
             self.headers.extend(names);
@@ -112,11 +110,9 @@ impl UnusableAuth {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Spec {
     pub digest: SpecDigest,
-    /// Identity of the Ingestor, from which the names of its Observations are derived. `None`: the Ingestor's
-    /// decision spec can't be parsed.
+    /// Identity of the Ingestor, from which Observations' names are derived. `None`: the spec can't be parsed.
     pub identity: Option<Arc<Identity>>,
-    /// True if an event becomes one Observation whose name is known beforehand: the dedup strategy is `event`, and
-    /// there is no `explode`.
+    /// True if each event becomes one Observation with a predictable name: dedup strategy `event`, and no `explode`.
     pub named: bool,
 }
 
@@ -133,8 +129,7 @@ impl Default for Table {
 }
 
 impl Table {
-    /// Creates a routing table. Until `synced`, a path that is not among `routes` may belong to an Ingestor that
-    /// has not been read yet.
+    /// Creates a routing table. Unless `synced`, an unknown path may belong to an Ingestor that wasn't read yet.
     #[must_use]
     pub fn new(routes: impl IntoIterator<Item = (Arc<str>, Arc<Route>)>, synced: bool) -> Self {
         let mut table = Self::default().synced(synced);
@@ -169,9 +164,8 @@ impl Table {
         self.shards.get_mut(index).map(Arc::make_mut)
     }
 
-    /// Adds a route, or replaces the one at the same path, and counts the routes that need mutual TLS. With
-    /// `spec.placement`, the route gets a second entry under its Ingestor's name, by which events from other regions
-    /// find it.
+    /// Adds or replaces the route at `path`, and counts the routes that need mutual TLS. With `spec.placement`, the
+    /// route is also stored under its Ingestor's name, by which events from other regions find it.
     pub fn put(&mut self, path: Arc<str>, route: Arc<Route>) {
         self.mtls_routes += usize::from(route.endpoint.mutual);
         let by_name = Arc::clone(&route);
@@ -191,7 +185,8 @@ impl Table {
         }
     }
 
-    /// Removes the entry under the name of a route's Ingestor, unless another Ingestor has taken it.
+    /// Removes a route's second key in the routing table, its Ingestor's namespace and name. The key stays if it now
+    /// maps to an Ingestor with another UID.
     fn remove_name_entry(&mut self, route: &Route) {
         let name = name_key(&route.endpoint.namespace, &route.endpoint.name);
         let entry = self.get(&name);
@@ -218,8 +213,7 @@ impl Table {
         self.shards.get(self.shard_index(path))?.get(path)
     }
 
-    /// Returns the route at this path. Without one, the error is [`Kind::NotFound`], or [`Kind::NotInSync`] while
-    /// the Ingestors have not all been read.
+    /// Returns the route at this path, or [`Kind::NotFound`], or [`Kind::NotInSync`] until all Ingestors are read.
     pub fn find(&self, path: &str) -> Result<&Arc<Route>, Kind> {
         match self.get(path) {
             Some(route) => Ok(route),
@@ -234,8 +228,7 @@ impl Table {
         self.get(&name_key(namespace, name))
     }
 
-    /// Returns whether clients are asked for a TLS certificate. Some programs then ask their user, so this happens
-    /// only if an endpoint needs it.
+    /// Returns whether an endpoint needs client certificates. Only then are clients asked, as some prompt their user.
     #[must_use]
     pub const fn wants_client_certs(&self) -> bool {
         self.mtls_routes > 0
@@ -274,8 +267,8 @@ impl Route {
             if verifiers.iter().any(|verifier| verifier.repeats(text)))
     }
 
-    /// Returns how long a delivery is remembered, so that a repeated one is recognized: as long as the Ingestor
-    /// says, and at least as long as the operator has set for its namespace.
+    /// Returns the idempotency window, within which a repeated delivery is recognized as a duplicate. It is the longer
+    /// of the Ingestor's window (`replay.window`) and the minimum in its namespace's limits (`allowance`).
     #[must_use]
     pub fn window(&self) -> Duration {
         let tenant_window = match &self.state {
@@ -294,19 +287,19 @@ pub fn location(namespace: &str, name: &str) -> String {
 }
 
 impl Spec {
-    /// Returns the path, in the Kubernetes API, of the Observation that an event will become. `None`: the Observation's
-    /// name can't be predicted from the event's id (`named` is false).
+    /// Returns the API path of the Observation that an event will become. `None`: its name can't be predicted.
     #[must_use]
     pub fn location(&self, event_id: &str) -> Option<String> {
         self.named.then(|| self.observation(event_id)).flatten()
     }
 
-    /// Returns the path, in the Kubernetes API, of the Observation that is named after an event. The name stays the
-    /// same when the Ingestor's rules for events change.
+    /// Returns the Kubernetes API path of the Observation whose name is derived from the Ingestor's identity and
+    /// `event_id`, whatever the Ingestor's current rules are. `None`: the spec with that identity couldn't be parsed.
     #[must_use]
     pub fn observation(&self, event_id: &str) -> Option<String> {
         let identity = self.identity.as_ref()?;
-        let name = names::event(identity, event_id, 0);
+        let item_index = 0;
+        let name = names::event(identity, event_id, item_index);
         Some(location(&identity.namespace, &name))
     }
 }
@@ -314,8 +307,7 @@ impl Spec {
 /// Prefix of the URL path of every endpoint. The namespace follows it.
 const HOOKS_PREFIX: &str = "/hooks/";
 
-/// Returns the key by which events from other regions find an endpoint in the routing table. It contains a space,
-/// so it never equals a path.
+/// Returns the routing key by which events from other regions find an endpoint. Its space tells it from any path.
 fn name_key(namespace: &str, name: &str) -> Arc<str> {
     format!("{namespace} {name}").into()
 }

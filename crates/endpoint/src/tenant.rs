@@ -24,7 +24,8 @@ impl Tenant {
         Self::default().with(allowance)
     }
 
-    /// Returns the same tenant with other limits. A token bucket whose rate is unchanged keeps its state.
+    /// Returns this tenant (namespace) with new `limits`. Webhook requests and events from inside the cluster each have
+    /// a token bucket with the same rate. A bucket whose rate and burst are unchanged keeps its tokens.
     #[must_use]
     pub fn with(&self, allowance: Allowance) -> Self {
         let quota = allowance.rate;
@@ -46,15 +47,14 @@ impl Tenant {
         &self.allowance
     }
 
-    /// Counts one request against the rate limit that all endpoints of the namespace share. If the limit is
-    /// reached, counts nothing and returns how long to wait.
+    /// Takes a token from the rate limit that the namespace's endpoints share. Without one, returns how long to wait.
     pub fn take(&self, now: Duration) -> Result<(), Duration> {
         let bucket = self.request_bucket.as_ref();
         bucket.map_or(Ok(()), |bucket| bucket.take(now))
     }
 
-    /// Checks whether the namespace's sources inside the cluster may bring more events now. The error is a text for
-    /// the Ingestor's status.
+    /// Checks the namespace's rate limit for events from inside the cluster (watched objects and logs), without taking
+    /// a token. The error is a text for the Ingestor's status.
     pub fn check_sources(&self, now: Duration) -> Result<(), String> {
         match (&self.source_bucket, self.allowance.rate) {
             (Some(bucket), Some(rate)) if bucket.check(now).is_err() => Err(format!(
@@ -65,7 +65,7 @@ impl Tenant {
         }
     }
 
-    /// Counts events from inside the cluster, such as changed objects, towards the namespace's rate limit.
+    /// Charges events from inside the cluster to the namespace's rate limit. The token bucket may go into debt (`owe`).
     pub fn spend_sources(&self, events: u64, now: Duration) {
         if let Some(bucket) = &self.source_bucket {
             bucket.owe(events, now);

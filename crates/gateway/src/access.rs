@@ -1,5 +1,4 @@
-//! Checks whether the API server shows Ingestors to this gateway, and makes the gateway unready if the API server
-//! refuses for too long.
+//! Makes the gateway unready if the API server refuses for too long to show it Ingestors.
 //!
 //! An API server that is away shows nothing to any gateway, and all go on with what they know. One that
 //! refuses this gateway goes on without it: the gateway learns neither of new Ingestors nor of secrets
@@ -33,12 +32,10 @@ pub(super) const GATE: &str = "access";
 /// gateway becomes unready. The time suffices for a renewed token or role to take effect.
 const REFUSAL_GRACE: Duration = Duration::from_secs(30);
 
-/// Interval at which a gateway that may not list Ingestors asks the API server whether it may now. Its watch
-/// wouldn't tell, because a watch sends nothing while no Ingestor changes.
+/// Interval at which a refused gateway tries to list Ingestors again. Its watch is silent while no Ingestor changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// State of the gateway's watch of Ingestors: whether it has ever worked, and whether the API server refuses it
-/// now.
+/// State of the watch of Ingestors: whether it has ever worked, and whether the API server refuses it now.
 #[derive(Debug, Default)]
 pub(super) struct WatchHealth {
     refusal: watch::Sender<Option<String>>,
@@ -53,10 +50,11 @@ impl WatchHealth {
             .send_if_modified(|refusal| refusal.take().is_some());
     }
 
-    /// Records that the watch of Ingestors has failed. Only a refusal that people must fix counts, such as
-    /// status 401 or 403.
+    /// Records a failed watch of Ingestors if an administrator must fix the cause, as with status 401 or 403.
     pub(super) fn record_failure(&self, error: &watcher::Error) {
-        let Some(why) = explained("Ingestors", code(error)) else {
+        let http_status = code(error);
+        // `explained` returns advice for such errors, and `None` for transient ones.
+        let Some(why) = explained("Ingestors", http_status) else {
             return;
         };
         self.refusal.send_if_modified(|refusal| {
@@ -66,14 +64,12 @@ impl WatchHealth {
         });
     }
 
-    /// Returns whether the API server refuses the watch of Ingestors, so that Ingestors may exist that this gateway
-    /// doesn't know.
+    /// Returns whether the API server refuses the watch of Ingestors, so that this gateway may not know all of them.
     pub(super) fn is_refused(&self) -> bool {
         self.refusal.borrow().is_some()
     }
 
-    /// Starts a task that makes the gateway unready if the API server refuses for too long to show it Ingestors,
-    /// and ready again afterwards. The task is stopped together with the other `tasks`.
+    /// Starts a task, stopped with `tasks`, that keeps the gateway unready while it can't watch Ingestors.
     pub(super) fn spawn_readiness_check(
         self: &Arc<Self>,
         client: Client,
@@ -92,8 +88,8 @@ impl WatchHealth {
         });
     }
 
-    /// Fails the readiness check `gate` while the API server has refused the watch of Ingestors for longer than the
-    /// grace period. A gateway that has never listed them gets no grace period.
+    /// Keeps a `/readyz` check up to date (`open`: ready, `shut`: unready). The check fails once the watch of Ingestors
+    /// has been forbidden for the grace period, or at once if the gateway has never listed them.
     async fn run(&self, api: Api<Ingestor>, gate: Gate) {
         let mut refusal = self.refusal.subscribe();
         loop {

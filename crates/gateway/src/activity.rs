@@ -22,18 +22,15 @@ use peer::clients::Chain;
 /// Maximum number of bytes that the gateway keeps of a request's raw header. The HTTP parser reads no more either.
 pub(super) const MAX_RAW_HEADER: usize = 64 * 1_024;
 
-/// Capacity, in bytes, that a connection's buffer for raw headers keeps between two requests. Most headers are
-/// smaller.
+/// Capacity, in bytes, that the buffer for raw headers keeps between two requests. Most headers are smaller.
 const IDLE_CAPACITY: usize = 4 * 1_024;
 
-/// State of a client's connection, shared by its socket, its requests and the timer that ends it if it is slow or
-/// idle.
+/// State of a client's connection, shared by its socket, its requests and its header and idle timer.
 #[derive(Debug)]
 pub(super) struct Activity {
     clock: Arc<dyn Clock>,
     opened_at: Instant,
-    /// Time at which the connection became idle or began to receive the current request's header, in milliseconds
-    /// after it was opened.
+    /// When the connection became idle or began to receive a header, in milliseconds after it was opened.
     phase_start_millis: AtomicU64,
     /// True if the client has sent the beginning of a request's header, but not yet all of it.
     is_reading_header: AtomicBool,
@@ -44,8 +41,7 @@ pub(super) struct Activity {
     first_response: CancellationToken,
     /// TLS certificates that the client has sent. `None` if it has none or wasn't asked for them.
     pub(super) certificates: Option<Chain>,
-    /// Raw bytes that were read since the last request began, kept to check the next header for request smuggling.
-    /// `None` for HTTP/2.
+    /// Bytes read since the last request began, to check the next header for request smuggling. `None` for HTTP/2.
     raw_header: Option<Mutex<Vec<u8>>>,
 }
 
@@ -119,8 +115,8 @@ impl Activity {
         (InFlight(Arc::clone(self)), framing)
     }
 
-    /// Records that the client has sent bytes, to know whether it has begun a request's header and not finished it.
-    /// `frames` parses the bytes of an HTTP/2 connection.
+    /// Tracks whether the client is in the middle of a request's header after these `bytes`, and restarts the timeout
+    /// when that changes. Only HTTP/1 connections have a raw header buffer. For HTTP/2, `frames` parses the bytes.
     pub(super) fn record_read(&self, bytes: &[u8], frames: &mut FrameScanner) {
         if let Some(raw_header) = &self.raw_header {
             self.record_http1_read(bytes, raw_header);
@@ -133,8 +129,7 @@ impl Activity {
         }
     }
 
-    /// Buffers the bytes that arrive between requests as the next raw header. The first of them starts the header
-    /// timeout.
+    /// Buffers the bytes between requests as the next raw header. The first of them starts the header timeout.
     fn record_http1_read(&self, bytes: &[u8], raw_header: &Mutex<Vec<u8>>) {
         if bytes.is_empty() || self.in_flight.load(Ordering::Relaxed) > 0 {
             return;
@@ -147,10 +142,11 @@ impl Activity {
         raw_header.extend_from_slice(bytes.get(..room.min(bytes.len())).unwrap_or_default());
     }
 
-    /// Returns whether the connection is receiving the header of an HTTP/1 request, and no other request is in
-    /// progress. Then only the HTTP library can write a response: that it can't parse the header.
+    /// Returns whether an HTTP/1 header is arriving and no request is in flight. Any response that is written in this
+    /// state is hyper's own parse error.
     pub(super) fn is_reading_http1_header(&self) -> bool {
-        self.raw_header.is_some()
+        let is_http1 = self.raw_header.is_some();
+        is_http1
             && self.is_reading_header.load(Ordering::Relaxed)
             && self.in_flight.load(Ordering::Relaxed) == 0
     }
@@ -185,8 +181,9 @@ impl Drop for InFlight {
         let activity = &self.0;
         activity.start_phase();
         activity.in_flight.fetch_sub(1, Ordering::Relaxed);
-        // Only HTTP/2 connections, which keep no raw header, wait for their first response before a shutdown.
-        if activity.raw_header.is_none() {
+        // Cancelling the token signals that a response is done. A shutdown waits for that only on HTTP/2 connections.
+        let is_http2 = activity.raw_header.is_none();
+        if is_http2 {
             activity.first_response.cancel();
         }
     }

@@ -34,8 +34,7 @@ pub(super) struct Answer {
     pub(super) id: Arc<str>,
     pub(super) location: Option<String>,
     pub(super) is_replay: bool,
-    /// Limit, in seconds, for the gateway's wait until the event is processed. The sender asked for it with
-    /// `Prefer: wait`. `None`: the gateway didn't wait.
+    /// Seconds of `Prefer: wait` that the gateway applied to its wait for processing. `None`: it didn't wait.
     pub(super) wait_seconds: Option<u64>,
     pub(super) format: ResponseFormat,
 }
@@ -94,8 +93,7 @@ pub(super) struct Responder {
 type Content = (Option<&'static str>, Bytes);
 
 impl Responder {
-    /// Creates the headers that every response has. With TLS, `Strict-Transport-Security` tells browsers to use
-    /// only https for two years.
+    /// Creates the headers of every response. With TLS, HSTS tells browsers to use only https for two years.
     pub(super) fn new(over_tls: bool) -> Self {
         let mut headers = HeaderMap::with_capacity(12);
         let content_policy = "default-src 'none'; frame-ancestors 'none'";
@@ -162,7 +160,7 @@ impl Responder {
         self.response(StatusCode::OK, content, None, meta)
     }
 
-    /// Creates the response to a refused request.
+    /// Creates the RFC 9457 problem details response to a refused request.
     pub(super) fn problem(
         &self,
         problem: &Problem,
@@ -172,7 +170,8 @@ impl Responder {
         let status = problem.status;
         let body = problem.to_json(meta.request_id.to_str().unwrap_or_default());
         let content = (Some(problem::MEDIA_TYPE), body.into());
-        let mut response = self.response(status, content, None, meta);
+        let location = None;
+        let mut response = self.response(status, content, location, meta);
         let headers = response.headers_mut();
         if let Some(seconds) = problem.retry_seconds() {
             headers.insert(RETRY_AFTER, HeaderValue::from(seconds));
@@ -191,17 +190,17 @@ impl Responder {
         }
         if let Some(limit) = problem.limit {
             // draft-ietf-httpapi-ratelimit-headers-10
-            let policy = format!("\"{}\";q={};w={}", limit.of, limit.burst, limit.window);
+            let policy_name = limit.of;
+            let policy = format!("\"{policy_name}\";q={};w={}", limit.burst, limit.window);
             let reset_seconds = problem.retry_seconds().unwrap_or(1);
-            let state = format!("\"{}\";r=0;t={reset_seconds}", limit.of);
+            let state = format!("\"{policy_name}\";r=0;t={reset_seconds}");
             insert_text(headers, RATE_LIMIT_POLICY, &policy);
             insert_text(headers, RATE_LIMIT, &state);
         }
         response
     }
 
-    /// Builds a response from the common headers. Their placeholders for `Content-Type` and `Location` are set or
-    /// removed.
+    /// Builds a response from the common headers, and sets or removes their `Content-Type` and `Location`.
     fn response(
         &self,
         status: StatusCode,

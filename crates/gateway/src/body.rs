@@ -1,5 +1,4 @@
-//! Reads the bodies of requests, with limits for their size, for the time that they take, and for the memory of all
-//! bodies together.
+//! Reads the bodies of requests, with limits for their size, their time, and the memory of all of them together.
 
 use core::net::IpAddr;
 use std::{
@@ -21,8 +20,7 @@ use endpoint::{
     problem::{Kind, Problem},
 };
 
-/// Maximum memory, in bytes, that is reserved for a request's body before its data arrives. A declared length is
-/// only a promise, so more memory is reserved only as the data arrives.
+/// Maximum bytes that are allocated for a body before its data arrives, because a declared length is only a promise.
 const INITIAL_CAPACITY: usize = 64 * 1_024;
 
 /// Number of counters that limit how much memory the request bodies of each client take. Tenants have as many of
@@ -30,8 +28,7 @@ const INITIAL_CAPACITY: usize = 64 * 1_024;
 /// choose to share another's, and the few that do share one have a common limit.
 const COUNTERS: usize = 4_096;
 
-/// Counts the bytes of request bodies in memory: in all, by client and by tenant. The number of atomic counters is
-/// fixed, so that the budget needs no lock and can't grow.
+/// Counts the bytes of bodies in memory: in all, by client and by tenant. Its fixed counters need no lock.
 #[derive(Debug)]
 pub(super) struct BodyBudget {
     total: ByteCounter,
@@ -47,9 +44,8 @@ struct ByteCounter {
     limit: usize,
 }
 
-/// Memory that one request's body takes from the budget for all bodies, given back when this value is dropped. The
-/// journal holds the value together with the body until the event is durable, which may take longer than the
-/// request.
+/// Reservation of one body in the memory budget, released on drop. It is held until the event is durable, which may
+/// take longer than the request.
 #[derive(Debug)]
 pub(super) struct BodyMemory {
     budget: Arc<BodyBudget>,
@@ -84,7 +80,8 @@ impl ByteCounter {
 }
 
 impl BodyBudget {
-    /// Creates a budget of so many bytes in all, for one client address, and for the endpoints of one namespace.
+    /// Creates a memory budget for request bodies with three limits in bytes: in total, per client address and per
+    /// namespace. Addresses and namespaces are hashed into fixed arrays of counters, so the budget needs no lock.
     pub(super) fn new(total: usize, per_client: usize, per_tenant: usize) -> Self {
         let counters = |limit| (0..COUNTERS).map(|_| ByteCounter::new(limit)).collect();
         Self {
@@ -164,14 +161,12 @@ impl Drop for BodyMemory {
     }
 }
 
-/// Reads a request's body of at most `max` bytes within the time `timeout`. `memory` counts the memory that the body
-/// takes. `None`: the request lacks its signature or key, so its body is only checked, and not kept. `may_borrow`:
-/// a body that comes in one piece isn't copied out of its connection's buffer, which HTTP/1 doesn't use until the
-/// response.
+/// Reads a request's body of at most `max` bytes within `timeout`. The body is kept only if there is a `reservation` to
+/// charge its memory to. Without one, the bytes are counted and discarded. With `zero_copy`, a body of one frame stays
+/// in the connection's buffer, which HTTP/1 doesn't need until the response.
 ///
 /// # Errors
-/// The body is too large (413), comes too slowly (408) or breaks off (400), or the gateway has no memory left for
-/// it (503).
+/// The body is too large (413), too slow (408) or broken off (400), or the memory budget is used up (503).
 pub(super) async fn read(
     body: impl Body<Data = Bytes, Error: Display> + Unpin,
     may_borrow: bool,
@@ -186,7 +181,7 @@ pub(super) async fn read(
 }
 
 /// Reads a body of at most `max` bytes, without a time limit. Without a `memory` reservation, the bytes are only
-/// counted and dropped. With `may_borrow`, a body that comes in one frame isn't copied.
+/// counted and dropped. With `zero_copy`, a body that comes in one frame isn't copied.
 async fn collect(
     mut body: impl Body<Data = Bytes, Error: Display> + Unpin,
     may_borrow: bool,

@@ -1,8 +1,7 @@
-//! Keeps the Ingestors, namespaces and Secrets that the gateway has read, and computes from them the routes to the
-//! endpoints. Does no I/O.
+//! Keeps the Ingestors, namespaces and Secrets that the gateway has read, and computes the routes. Does no I/O.
 //!
 //! ```text
-//!  Input ──apply──▶ what is dirty ──settle──▶ Actions, changed facts, a new table
+//!  Input ──apply──▶ what is dirty ──reconcile──▶ Actions, changed facts, a new table
 //! ```
 //!
 //! Only entries that an input touches are computed again, and what is asked of all of them is kept with
@@ -43,15 +42,13 @@ struct Namespace {
     tenant: Arc<Tenant>,
 }
 
-/// Catalog of the Ingestors, namespaces and Secrets that the gateway knows, and of the routes to endpoints that
-/// follow from them.
+/// The Ingestors, namespaces and Secrets that the gateway knows, and the routes to endpoints that follow from them.
 #[derive(Debug, Default)]
 pub struct Catalog {
     public_url: String,
     any_host: bool,
     entries: BTreeMap<Name, Entry>,
-    /// Ingestors that this gateway can't parse. If it could parse an earlier version of one, the catalog continues
-    /// to use that version.
+    /// Ingestors that this gateway can't parse. An earlier version that it could parse stays in use.
     unreadable: BTreeMap<Name, IngestorUid>,
     /// Names of all Ingestors that exist, by UID, also of Ingestors that can't be parsed.
     by_uid: HashMap<IngestorUid, Name>,
@@ -63,24 +60,22 @@ pub struct Catalog {
     /// Ingestors whose decision spec is being written to the journal.
     storing_spec: BTreeSet<Name>,
     table: Table,
-    /// Paths whose Ingestor has moved its endpoint elsewhere or was deleted, since the last [`Catalog::settle`].
-    /// The routing table may still have their routes.
+    /// Paths whose Ingestor has moved or was deleted since the last [`Catalog::settle`]. They may still be routed.
     vacated_paths: Vec<(Arc<str>, IngestorUid)>,
     /// Ingestors whose route and facts the next [`Catalog::settle`] computes again.
     dirty: BTreeSet<Name>,
     deleted_uids: Vec<IngestorUid>,
     /// Deleted Ingestors whose data the journal must still remove, each with the number of failed attempts.
     to_forget: Vec<(IngestorUid, u32)>,
-    /// Namespaces whose Ingestors haven't been listed yet. `None`: the gateway waits for one list of the Ingestors
-    /// of all namespaces.
+    /// Namespaces whose initial list of Ingestors hasn't come yet. `None`: one cluster-wide list is awaited.
     unlisted_namespaces: Option<BTreeSet<String>>,
     namespaces_listed: bool,
     published_synced: bool,
 }
 
 impl Catalog {
-    /// Creates a catalog without any Ingestors. `public_url` is the part of endpoints' URLs before `/hooks`.
-    /// `scope` has the namespaces whose Ingestors are watched; if it is empty, all are.
+    /// Creates an empty catalog. `public_url` is the part of endpoints' URLs before `/hooks`. Each namespace in `scope`
+    /// awaits its initial list of Ingestors. An empty `scope` means all namespaces, and one cluster-wide list (`None`).
     #[must_use]
     pub fn new(public_url: &str, scope: &[String]) -> Self {
         Self {
@@ -90,7 +85,7 @@ impl Catalog {
         }
     }
 
-    /// Sets the limits, such as the rate limit, for endpoints whose Namespace object the gateway hasn't read yet.
+    /// Sets the default tenant limits (rate, idempotency window), which apply until an endpoint's Namespace is read.
     #[must_use]
     pub fn allowing(self, allowance: Allowance) -> Self {
         Self {
@@ -105,7 +100,8 @@ impl Catalog {
         Self { any_host, ..self }
     }
 
-    /// Records one change of the cluster, or one answer of the journal, for the next [`Catalog::settle`].
+    /// Records a watch event, fetched keys or the result of a journal call, and marks the affected Ingestors as dirty.
+    /// The next [`Catalog::settle`] recomputes their routes.
     pub fn apply(&mut self, input: Input) {
         match input {
             Input::IngestorsListed(listed) => {
@@ -146,6 +142,7 @@ impl Catalog {
                 let objects = self.key_objects.get_mut(key.kind);
                 self.dirty.extend(objects.record_forbidden(key));
             }
+            // A write of the Ingestor's spec to the journal has ended. `put` is its digest, or `None` on failure.
             Input::SpecPut { ingestor, put } => {
                 if let Some(name) = self.by_uid.get(&ingestor)
                     && let Some(entry) = self.entries.get_mut(name)
@@ -155,6 +152,7 @@ impl Catalog {
                     self.dirty.insert(name.clone());
                 }
             }
+            // The journal failed to delete the data of a deleted Ingestor, so the deletion is queued again.
             Input::NotForgotten { ingestor, attempt } => {
                 if !self.knows(&ingestor) {
                     self.to_forget.push((ingestor, attempt));
@@ -163,17 +161,19 @@ impl Catalog {
         }
     }
 
-    /// Recomputes the routes and status facts of the Ingestors that have changed since the last call. Returns what the
-    /// gateway must do: call the journal, use a new routing table, and start or stop watches of keys.
+    /// Recomputes the route, the status data (`facts`) and the rate limit for in-cluster events (`sources`) of each
+    /// changed Ingestor. Returns these with the journal calls to make, and the watches of keys to start or stop.
     #[must_use]
     pub fn settle(&mut self) -> Settled {
         let mut settled = Settled::default();
         let mut is_table_changed = self.published_synced != self.ingestors_listed();
         for uid in std::mem::take(&mut self.deleted_uids) {
             is_table_changed = true;
+            // `None` tells the receivers to drop the Ingestor.
             settled.facts.push((uid.clone(), None));
             settled.sources.push((uid.clone(), None));
-            self.to_forget.push((uid, 0));
+            let failed_attempts = 0;
+            self.to_forget.push((uid, failed_attempts));
         }
         let forget_actions = std::mem::take(&mut self.to_forget).into_iter();
         let forget_actions =
@@ -188,8 +188,7 @@ impl Catalog {
             let Some(entry) = self.entries.get_mut(&name) else {
                 continue;
             };
-            // A starting gateway serves stored specs before it has read the namespaces. Until then, each endpoint gets
-            // the default limits for itself.
+            // Until a starting gateway has read the namespaces, each endpoint gets the default limits for itself.
             let tenant = namespace.map_or_else(
                 || Arc::new(Tenant::new(self.default_allowance)),
                 |namespace| Arc::clone(&namespace.tenant),
@@ -246,8 +245,7 @@ impl Catalog {
         references.watch_of(namespace, name)
     }
 
-    /// Returns what the gateway still waits for before every endpoint works as its Ingestor says, such as `Secrets
-    /// are being read`. `None`: nothing.
+    /// Returns why the gateway isn't ready yet, such as `Secrets are being read`. `None`: it is ready.
     #[must_use]
     pub fn waiting(&self) -> Option<&'static str> {
         if !self.ingestors_listed() {
@@ -277,6 +275,7 @@ impl Catalog {
         self.by_uid.contains_key(ingestor)
     }
 
+    /// Returns whether every initial list of Ingestors has come. The set is `None` until a cluster-wide list has.
     fn ingestors_listed(&self) -> bool {
         self.unlisted_namespaces
             .as_ref()
@@ -322,9 +321,11 @@ impl Catalog {
         }
     }
 
-    /// Adds or updates an Ingestor, with its claim to a path and its references to objects with keys.
+    /// Adds or updates an Ingestor. Registers the URL path that it asks for, which the oldest claimant gets, and the
+    /// Secrets, `ConfigMap`s and URLs with its verification keys. A path that it no longer wants is marked as vacated.
     fn apply_ingestor(&mut self, found: Found) {
         let name = name_of(&found.ingestor.metadata);
+        let ingestor_name = name.1.clone();
         let uid = found.ingestor.metadata.uid.clone().unwrap_or_default();
         let uid = IngestorUid(uid.into());
         self.delete_if_replaced(&name, &uid);
@@ -343,11 +344,11 @@ impl Catalog {
         for (kind, object) in entry.key_references() {
             self.key_objects
                 .get_mut(kind)
-                .add_reference(object, &name.1);
+                .add_reference(object, &ingestor_name);
         }
         if let Some(path) = entry.wanted_path() {
             let claimants = self.path_claims.entry(path.clone()).or_default();
-            claimants.insert((entry.created_at, name.1.clone()));
+            claimants.insert((entry.created_at, ingestor_name));
             self.mark_claimants_dirty(&path);
         }
         self.by_uid.insert(uid, name.clone());
@@ -370,7 +371,7 @@ impl Catalog {
         }
     }
 
-    /// Removes an Ingestor's claim to the path of its endpoint, and its references to objects with keys.
+    /// Removes an Ingestor's claim to its URL path, and its references to Secrets, `ConfigMap`s and URLs with keys.
     fn release_claim_and_references(&mut self, name: &Name) {
         let Some(entry) = self.entries.get(name) else {
             return;
@@ -392,8 +393,7 @@ impl Catalog {
     /// Marks the Ingestors as dirty that may have won or lost this path, and forgets a path that none wants.
     fn mark_claimants_dirty(&mut self, path: &Name) {
         if let Some(claims) = self.path_claims.get(path) {
-            // The first claimant owns the path. When a claim comes or goes, only the first two can have won or
-            // lost it.
+            // The first claimant owns the path, so only the first two can have won or lost it.
             let names = claims.iter().take(2).map(|(_, name)| name.clone());
             self.dirty.extend(names.map(|name| (path.0.clone(), name)));
             if claims.is_empty() {
@@ -433,8 +433,7 @@ impl Catalog {
         self.dirty.extend(users);
     }
 
-    /// Stores a full list of the Secrets or `ConfigMap`s of a namespace, and marks the Ingestors that use them as
-    /// dirty.
+    /// Replaces a namespace's cached Secrets or `ConfigMap`s (verification keys), and marks their Ingestors as dirty.
     fn list_key_objects(
         &mut self,
         kind: KeySource,

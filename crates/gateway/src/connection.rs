@@ -1,5 +1,4 @@
-//! Serves one client's connection to the gateway: TLS, the choice of the protocol, the requests, the time limits
-//! and the end.
+//! Serves one client's connection: TLS, the choice of the protocol, the requests, the time limits and the end.
 
 use core::net::IpAddr;
 use std::{
@@ -39,8 +38,7 @@ use super::{
 /// one, they would use connections that the gateway is just closing, and answer their clients with 502.
 const CROWDED_IDLE: Duration = Duration::from_secs(75);
 
-/// Interval at which idle HTTP/2 connections are pinged, so that a connection whose client is gone is closed long
-/// before its idle time is over.
+/// Interval at which idle HTTP/2 connections are pinged, to close those of vanished clients before the idle timeout.
 const PING_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Receive window of an HTTP/2 stream: 256 KiB, a quarter of the largest body that an endpoint takes by default.
@@ -48,12 +46,10 @@ const PING_INTERVAL: Duration = Duration::from_secs(20);
 const STREAM_WINDOW: u32 = 256 * 1_024;
 const CONNECTION_WINDOW: u32 = 1_024 * 1_024;
 
-/// Number of streams that a client may reset before they were served. Beyond it, the connection ends
-/// (CVE-2023-44487). This is the HTTP library's own default.
+/// Number of unserved streams that a client may reset before its connection ends (CVE-2023-44487). Hyper's default.
 const MAX_PENDING_RESETS: usize = 20;
 
-/// Client at the other end of a connection: its address, its entry in the count of open connections, and the record
-/// of whether its requests are accepted.
+/// Client of a connection: its address, its permit under the per-address connection limit, and its slow lane state.
 #[derive(Clone, Copy)]
 pub(super) struct Peer<'a> {
     pub(super) address: IpAddr,
@@ -112,9 +108,9 @@ pub(super) async fn serve(
     }
 }
 
-/// Waits for the first byte of a new connection, and returns false if it doesn't come in time. A TLS client sends
-/// it at once. Without TLS, the limit is the idle time, because browsers and load balancers open connections before
-/// they need them.
+/// Waits for a new connection's first byte, and returns false on timeout. A TLS client sends it at once. Without TLS
+/// the idle timeout applies, because browsers and load balancers connect in advance. That timeout shrinks as open
+/// connections near their limit (`address_permit` counts this address's), so the wait is made in steps.
 async fn wait_for_first_byte(
     shared: &Shared,
     socket: &mut Socket,
@@ -141,8 +137,8 @@ async fn wait_for_first_byte(
     }
 }
 
-/// Returns the maximum time that a connection may be idle. It is shorter while three quarters of the allowed
-/// connections are open, so that the last quarter is left for new ones.
+/// Returns a connection's idle timeout. It is shorter while the client's address or the whole gateway has three
+/// quarters of its allowed connections open, so that the last quarter is left for new ones.
 fn idle_timeout(shared: &Shared, slot: &Slot<IpAddr>) -> Duration {
     let limits = &shared.options.limits;
     let open = usize::try_from(shared.metrics.connections.get()).unwrap_or_default();
@@ -174,6 +170,8 @@ async fn detect_protocol<S: AsyncRead + Unpin>(
 }
 
 /// Serves HTTP on a connection until it ends. `prefix` are the bytes that were read to detect the protocol.
+/// `WatchedSocket` reports reads to `activity` for the timeouts, and intercepts hyper's parse errors. Each request's
+/// outcome updates `lane_state`, which moves often refused connections to a low-priority thread.
 async fn serve_http(
     shared: Arc<Shared>,
     socket: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -240,8 +238,8 @@ async fn serve_http(
     }
 }
 
-/// Runs an HTTP connection until it ends, or until a request's header or the next request comes too late. When
-/// `shutdown` completes, the connection is shut down gracefully.
+/// Runs an HTTP connection until it ends or hits the header or idle timeout, and closes it gracefully on `shutdown`.
+/// `address_permit` shortens the idle timeout while the client is near its connection limit.
 async fn drive<C: Future<Output = hyper::Result<()>>>(
     shared: &Shared,
     activity: &Activity,
@@ -268,6 +266,7 @@ async fn drive<C: Future<Output = hyper::Result<()>>>(
                 graceful_shutdown(connection.as_mut());
             }
             () = watchdog.as_mut() => {
+                // `None`: a timeout has expired.
                 let Some(next_check) = activity.next_check_in(limits.header_timeout, idle_timeout(shared, slot)) else {
                     shared.metrics.connections_timed_out.inc();
                     return;

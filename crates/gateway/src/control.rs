@@ -1,5 +1,4 @@
-//! Runs the gateway's control loop, which turns the changes that Kubernetes watches report into routes, and stores
-//! the Ingestors' decision specs in the journal.
+//! Runs the gateway's control loop, which turns watch events into routes, and stores decision specs in the journal.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,23 +27,19 @@ use journal::{
 };
 use ops::ready::Gate;
 
-/// Maximum number of changes from Kubernetes watches that wait to be applied to the gateway's routes. A whole list
-/// counts as one. When the queue is full, the watches wait.
+/// Maximum number of queued watch events. A whole list counts as one. When the queue is full, the watches wait.
 const INPUT_QUEUE_LENGTH: usize = 1_024;
 
-/// Maximum number of changes from Kubernetes watches that are applied before a new routing table is built. Many
-/// changes then cost one build, and none waits long.
+/// Maximum number of watch events per new routing table. Many changes then cost one build, and none waits long.
 const MAX_BATCH: usize = 256;
 
 /// Wait before a failed call to the journal is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// Number of times that the wait before a retry is doubled when the journal fails to remove a deleted Ingestor's
-/// data. The longest wait is 64 s, because nobody needs the removal soon.
+/// Maximum doublings of the wait before a deleted Ingestor's removal is retried: up to 64 s, since it isn't urgent.
 const MAX_DOUBLINGS: u32 = 7;
 
-/// State of the task that turns changes of Ingestors, namespaces and Secrets into a new routing table. Only this
-/// task has access to it.
+/// Private state of the task that turns changes of Ingestors, namespaces and Secrets into a new routing table.
 pub(super) struct ControlLoop {
     shared: Arc<Shared>,
     journal: Arc<dyn Log>,
@@ -68,6 +63,8 @@ struct KeyWatch {
 }
 
 impl ControlLoop {
+    /// Creates the control loop, and fails the readiness check `gate` until Ingestors are listed. The catalog gets the
+    /// default tenant limits (`allowing`), and accepts signatures for any host if no public URL is configured.
     pub(super) fn new(
         shared: Arc<Shared>,
         endpoints: Arc<dyn Endpoints>,
@@ -142,8 +139,8 @@ impl ControlLoop {
         tasks.spawn("gateway-namespaces", watching);
     }
 
-    /// Publishes the new routing table and the changed states of Ingestors. Also starts the calls to the journal
-    /// and the watches that have become necessary.
+    /// Reconciles the catalog and publishes the result: the routing table, the limits of in-cluster sources and the
+    /// Ingestors' status data (`facts`). Starts the needed journal calls and Secret watches, and updates readiness.
     fn publish_changes(&mut self) {
         let changes = self.catalog.settle();
         for action in changes.actions {
@@ -158,7 +155,8 @@ impl ControlLoop {
         self.shared.intake.status_facts.update(changes.facts);
         self.update_key_watches(changes.watches, &changes.unread);
         self.forget_orphans();
-        match self.catalog.waiting() {
+        let not_ready_reason = self.catalog.waiting();
+        match not_ready_reason {
             _ if self.shared.draining.is_cancelled() => {}
             None => {
                 self.was_ready = true;
@@ -170,8 +168,8 @@ impl ControlLoop {
         }
     }
 
-    /// Starts to store a decision spec, or to remove a deleted Ingestor's data. The result returns to the catalog as an
-    /// input.
+    /// Starts a journal call that stores an Ingestor's mapping and filter rules, or deletes a deleted Ingestor's data.
+    /// The control loop passes the result to the catalog, which repeats a failed call (`put: None`).
     fn start_journal_call(&self, action: Action) {
         let journal = Arc::clone(&self.journal);
         let work: BoxFuture<'static, Option<Input>> = match action {
@@ -193,8 +191,8 @@ impl ControlLoop {
         self.journal_calls.push(work);
     }
 
-    /// Starts and stops watches, so that only Secrets, `ConfigMap`s and URLs that Ingestors reference are read.
-    /// `unread` are newly referenced ones: a watch that runs already has ignored them, and is asked to read them.
+    /// Starts and stops the watches of Secrets, `ConfigMap`s and URLs with verification keys. A running watch skips
+    /// unreferenced objects, so it is asked to read those in `newly_referenced` again.
     fn update_key_watches(
         &mut self,
         changed: BTreeMap<WatchKey, bool>,
@@ -234,16 +232,14 @@ impl ControlLoop {
             KeySource::ConfigMap => watch::keys::<ConfigMap>(client, key, sender, queue).boxed(),
             KeySource::Url => fetcher.refresh_regularly(key, sender, queue).boxed(),
         };
-        // The task is cancelled even in the middle of a send, so that its stale values can't arrive after those of a
-        // newer watch.
+        // The task is cancelled even during a send, so that its stale values can't arrive after a newer watch's.
         let stop = tasks.token().child_token();
         let watching = stop.clone().run_until_cancelled_owned(watching).map(drop);
         tasks.spawn(task_name, watching);
         KeyWatch { stop, rereads }
     }
 
-    /// Removes from the journal, once after the start, the Ingestors that were deleted while the gateway was down. Only
-    /// Ingestors of the watched namespaces are removed.
+    /// Removes from the journal, once, the watched namespaces' Ingestors that were deleted while the gateway was down.
     fn forget_orphans(&mut self) {
         if self.has_forgotten_orphans || !self.catalog.listed() {
             return;
@@ -261,6 +257,8 @@ impl ControlLoop {
         }
     }
 
+    /// Returns whether this gateway watches the namespace of the Ingestor whose stored rules are `spec`. An empty list
+    /// of namespaces means all. Otherwise a spec that can't be parsed counts as unwatched.
     fn is_in_watched_namespace(&self, spec: &SpecText) -> bool {
         let namespaces = &self.shared.options.namespaces;
         namespaces.is_empty()

@@ -19,8 +19,7 @@ use journal::{
     port::Endpoints,
 };
 
-/// Minimum time between two messages in which the gateway tells the cores how many requests it has refused. It
-/// keeps the cores' work small when very many requests are refused.
+/// Minimum time between two reports of refused requests to the cores. It keeps their work small in a flood.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Limit for log lines about refused requests, over all endpoints.
@@ -39,8 +38,7 @@ pub(super) struct StatusFactTable {
 #[derive(Debug, Default)]
 struct ReportedFacts {
     by_ingestor: HashMap<IngestorUid, Facts>,
-    /// Ingestors whose part of the journal's disk space was full, and whether it was still full at the last check.
-    /// The gateway must check this regularly, because no event reports that there is room again.
+    /// Ingestors that hit their journal quota, and whether it was still full at the last poll. No event reports room.
     full_shares: HashMap<IngestorUid, bool>,
     /// For each Ingestor, its name for the log, and the requests that its endpoint has refused.
     refusals: HashMap<IngestorUid, (Arc<str>, RefusalLog)>,
@@ -53,8 +51,8 @@ struct ReportedFacts {
 }
 
 impl ReportedFacts {
-    /// Replaces the facts for an Ingestor's status, and marks them as changed for the cores. `None`: the Ingestor was
-    /// deleted.
+    /// Replaces the data for an Ingestor's status (`facts`), and marks it as changed for the cores that write the
+    /// status. `None`: the Ingestor was deleted. `share_full` means that the Ingestor's journal quota is used up.
     fn put(&mut self, ingestor: IngestorUid, facts: Option<Facts>) {
         self.changes.note(&ingestor);
         self.full_shares.remove(&ingestor);
@@ -82,8 +80,7 @@ impl StatusFactTable {
         }
     }
 
-    /// Stores the facts from which cores write Ingestors' statuses, and wakes the readers. `None`: the Ingestor was
-    /// deleted.
+    /// Stores the data for Ingestors' statuses, and wakes the readers. `None`: the Ingestor was deleted.
     pub(super) fn update(&self, changed: Vec<(IngestorUid, Option<Facts>)>) {
         if changed.is_empty() {
             return;
@@ -117,9 +114,9 @@ impl StatusFactTable {
         self.notify_change();
     }
 
-    /// Counts a refused request. `endpoint` is the UID and the name of the Ingestor whose endpoint refused it, and
-    /// `now` the time since the gateway's start. If the request should get a log line, returns how
-    /// many similar requests were left out of the log since the last line.
+    /// Counts a refused request for its Ingestor's status. `endpoint` has the Ingestor's UID and name, if the path has
+    /// a route. Returns `None` if the request must not be logged, or else the number of similar refusals that were
+    /// suppressed since the last log line.
     pub(super) fn record_refusal(
         &self,
         endpoint: Option<(&IngestorUid, &Arc<str>)>,
@@ -177,8 +174,8 @@ impl StatusFactTable {
         lines
     }
 
-    /// Tells the cores which Ingestors' endpoints have refused requests since the last time, so that they update
-    /// the Ingestors' statuses. This happens at most once in [`REPORT_INTERVAL`].
+    /// Adds the Ingestors with newly refused requests to the change feed, which cores read to update statuses. This
+    /// happens at most once per [`REPORT_INTERVAL`].
     fn report_refusals(&self) {
         let now = self.clock.instant();
         let mut state = self.state.write();
@@ -192,8 +189,8 @@ impl StatusFactTable {
         }
     }
 
-    /// Finds the Ingestors whose part of the journal's disk space has filled up or has room again since the last
-    /// call. Marks them as changed, so that cores update their statuses.
+    /// Rechecks the journal quota of the Ingestors that have hit it. Those whose quota has room again, or is full
+    /// again, are added to the change feed, so that cores update their statuses.
     fn refresh_full_shares(&self) {
         // The journal is asked without the lock.
         let full_shares = self.state.read().full_shares.clone();
@@ -222,24 +219,27 @@ impl StatusFactTable {
 }
 
 impl FactSource for StatusFactTable {
-    /// Returns the facts for an Ingestor's status, with the current counts of refused requests.
+    /// Returns what this gateway reports for an Ingestor's status, with the current counts of refused requests.
     fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
         let state = self.state.read();
         let mut facts = state.by_ingestor.get(ingestor)?.clone();
         let refusals = state.refusals.get(ingestor);
         facts.refused_requests = refusals.map_or_else(Vec::new, |(_, log)| log.requests());
         drop(state);
+        // The stored flag says that the last event hit the journal quota. Space may have been freed since.
         facts.share_full = facts.share_full && self.is_share_full(ingestor);
         Some(facts)
     }
 
+    /// Returns what this gateway reports for the status of each Ingestor, such as its URL and its refused requests.
     fn all(&self) -> Vec<(IngestorUid, Facts)> {
         let ingestors: Vec<_> = self.state.read().by_ingestor.keys().cloned().collect();
         let with_facts = |uid| self.facts(&uid).map(|facts| (uid, facts));
         ingestors.into_iter().filter_map(with_facts).collect()
     }
 
-    /// Returns the next cursor, and the status facts of the Ingestors that have changed since `cursor`.
+    /// Returns the next cursor, and the status data of the Ingestors that have changed since `cursor` (`None`:
+    /// deleted). First adds changed journal quotas and new refusals to the change feed.
     fn since(&self, cursor: Cursor) -> (Cursor, Since<(IngestorUid, Option<Facts>)>) {
         self.refresh_full_shares();
         self.report_refusals();

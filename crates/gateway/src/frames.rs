@@ -1,5 +1,4 @@
-//! Finds the beginning and the end of requests' headers in the bytes that an HTTP/2 client sends (RFC 9113, 4.1 and
-//! 6.2). Does no I/O.
+//! Finds where header blocks begin and end in an HTTP/2 client's bytes (RFC 9113, 4.1 and 6.2). Does no I/O.
 //!
 //! The library reports a request only when its whole header has come, and sets no limit to how long
 //! that takes. Other frames, such as answers to pings, don't count as the beginning of a header.
@@ -67,10 +66,13 @@ impl FrameScanner {
         }
     }
 
-    /// Ends the request's header if the current frame is complete, and is the header's last.
+    /// Closes the open HTTP/2 header block if the current frame is complete and has the flag `END_HEADERS`.
     fn end_of_frame(&mut self) {
         if self.payload_remaining == 0 {
-            self.header_flags.take_if(|flags| *flags & END_HEADERS != 0);
+            let is_last = |flags: u8| flags & END_HEADERS != 0;
+            if self.header_flags.is_some_and(is_last) {
+                self.header_flags = None;
+            }
         }
     }
 }

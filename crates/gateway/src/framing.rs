@@ -14,8 +14,7 @@ pub(super) enum Framing {
     Unknown,
 }
 
-/// Checks the raw header of a request with `Transfer-Encoding` for a `Content-Length`, which is used for request
-/// smuggling. `raw` are the bytes that were read since the last request began.
+/// Checks a chunked request for a `Content-Length` (request smuggling). `raw` was read since the last request began.
 pub(super) fn check(raw: &[u8], method: &str) -> Framing {
     // Skips line ends before a request, as the parser does.
     let start = raw.iter().position(|byte| !matches!(byte, b'\r' | b'\n'));

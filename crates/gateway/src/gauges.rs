@@ -1,5 +1,4 @@
-//! Provides metrics of the gateway's present load, such as the memory of request bodies. They are computed only
-//! when metrics are collected, so that they cost requests nothing.
+//! Provides metrics of the gateway's present load. They are computed at each scrape, so they cost requests nothing.
 
 use std::sync::Arc;
 
@@ -26,6 +25,8 @@ pub(super) struct LoadGauges {
 }
 
 impl LoadGauges {
+    /// Creates gauges for the memory of request bodies, the (address, namespace) pairs with failed requests, and the
+    /// requests that wait until their event is processed (`Prefer: wait`). No wait permit may be taken yet.
     pub(super) fn new(
         bodies: Arc<BodyBudget>,
         addresses: Arc<Addresses>,
@@ -75,12 +76,10 @@ impl Collector for LoadGauges {
     }
 }
 
-/// Maximum number of endpoints whose refused requests have metrics of their own: those that refused the most. So
-/// the number of series is bounded, however many Ingestors there are.
+/// Number of endpoints, those with the most refusals, that have metrics of their own. It bounds the number of series.
 const MAX_ENDPOINT_SERIES: usize = 100;
 
-/// Prometheus metrics with the numbers of refused requests and accepted events, for the endpoints that have refused
-/// the most requests.
+/// Prometheus counters of refused requests and accepted events, for the endpoints that have refused the most.
 #[derive(Debug)]
 pub(super) struct RefusalCounters {
     status_facts: Arc<StatusFactTable>,

@@ -1,5 +1,4 @@
-//! Handles one request, from its header to its response. The checks have the order that the contract with senders
-//! (`docs/contract.md`) gives.
+//! Handles one request, from its header to its response, with the checks in the order of `docs/contract.md`.
 
 mod checks;
 mod handshakes;
@@ -48,13 +47,11 @@ use endpoint::{
 };
 use ops::{ready::Readiness, telemetry::context};
 
-/// Delay of the response to a request over a rate limit. Some senders repeat such a request at once, over all of
-/// their connections. Without the delay, refusing them would take the CPU time that the limit should leave to
-/// others.
+/// Delay of the response to a request over a rate limit. Some senders retry at once on all their connections, and
+/// refusing them would take the CPU time that the limit should leave to others.
 const LIMITED_DELAY: Duration = Duration::from_millis(100);
 
-/// Maximum number of responses that are delayed at the same time because their senders exceed a rate limit. Further
-/// responses are sent immediately. A delayed one takes some 10 KiB of memory.
+/// Maximum number of rate-limited responses that are delayed at once, at some 10 KiB each. More are sent immediately.
 pub(super) const MAX_DELAYED: usize = 1_024;
 
 /// State of the gateway that all requests share.
@@ -67,8 +64,7 @@ pub(super) struct Shared {
     pub(super) watch_health: Arc<WatchHealth>,
     pub(super) sources: Arc<SourceLimiter>,
     pub(super) key_fetcher: Arc<KeyFetcher>,
-    /// Client addresses whose recent connections brought no accepted event. Their next connections start on the
-    /// thread for refused senders.
+    /// Limits each address's connections without an accepted event. Beyond it, new ones start in the slow lane.
     pub(super) eventless_addresses: Addresses,
     pub(super) body_budget: Arc<BodyBudget>,
     /// Limits how many responses to senders over a rate limit are delayed at the same time: [`MAX_DELAYED`].
@@ -87,8 +83,7 @@ pub(super) struct Shared {
 pub(super) struct ConnectionInfo<'a> {
     /// Address of the connection's other end, which may be a proxy of the client.
     pub(super) peer: IpAddr,
-    /// Result of checking the raw header of a request with `Transfer-Encoding` for a `Content-Length`. `None`: the
-    /// request has no `Transfer-Encoding`.
+    /// Result of checking the raw header for a `Content-Length`. `None`: the request has no `Transfer-Encoding`.
     pub(super) framing: Option<Framing>,
     /// Set when the request's body was not read to its end.
     pub(super) has_unread_body: &'a AtomicBool,
@@ -102,8 +97,7 @@ enum Reply {
     Handshake(HandshakeReply),
 }
 
-/// A refused request, with the route to its endpoint. The status of the endpoint's Ingestor reports the refusal,
-/// and the endpoint's methods go into the `Allow` header.
+/// A refused request and its route, which gives the Ingestor that reports it and the methods for `Allow`.
 struct Refusal {
     problem: Problem,
     route: Option<Arc<Route>>,
@@ -117,8 +111,8 @@ impl Refusal {
         }
     }
 
-    /// Changes the HTTP status of the refusal to 5xx if a retry can succeed, for a sender that repeats requests
-    /// only after such a status.
+    /// Turns a 408 or 429 into a 503 if the sender retries only after a 5xx. Such a sender is recognized by its
+    /// headers, or by the provider that the endpoint's `handshake` setting names.
     fn for_sender(mut self, headers: &HeaderMap) -> Self {
         let route = self.route.as_ref();
         let handshake = route.and_then(|route| route.endpoint.handshake);
@@ -204,8 +198,7 @@ impl Shared {
                     self.delay_response().await;
                 }
                 self.log_refusal(&refusal, &head, client, &request_id);
-                // The rest of an unread body could be mistaken for the next request, so the response closes the
-                // connection.
+                // The connection is closed if the rest of an unread body could be mistaken for the next request.
                 let is_last = is_terminating
                     || connection.has_unread_body.load(Ordering::Relaxed)
                     || matches!(kind, Kind::Malformed | Kind::HeadersTooLarge);
@@ -218,8 +211,8 @@ impl Shared {
         }
     }
 
-    /// Records the request's outcome in the score that moves a connection to the slow lane (the thread for refused
-    /// senders). A connection's first accepted event clears its address's count of connections without events.
+    /// Records a request's outcome, which may move its connection to the slow lane (a low-priority thread) or back. A
+    /// provider's handshake counts as refused, because anybody can send one.
     fn update_score(&self, outcome: &Result<Reply, Refusal>, connection: ConnectionInfo<'_>) {
         let is_rate_limit = |kind| matches!(kind, Kind::EndpointLimited | Kind::TenantLimited);
         let outcome = match outcome {
@@ -227,7 +220,9 @@ impl Shared {
             Err(refusal) if is_rate_limit(refusal.problem.kind) => Outcome::Limited,
             Ok(Reply::Handshake(_)) | Err(_) => Outcome::Refused,
         };
-        if connection.score.record(outcome) {
+        let is_first_accepted_event = connection.score.record(outcome);
+        if is_first_accepted_event {
+            // The address has proved to be a real sender, so its count of connections without events is reset.
             self.eventless_addresses.forgive(connection.peer);
         }
     }
@@ -257,8 +252,7 @@ impl Shared {
         self.responder.problem(&problem, allowed_methods, meta)
     }
 
-    /// Checks a request, reads its body, and answers it as a provider's validation request or stores it as an
-    /// event.
+    /// Checks a request, reads its body, and answers it as a provider's validation request or stores it as an event.
     async fn process(
         &self,
         head: &Parts,
@@ -291,7 +285,8 @@ impl Shared {
         reply.await.map_err(refusal_at_route)
     }
 
-    /// Reads the request's body. It isn't kept if no entry of `auth` can verify the request.
+    /// Reads the request's body. It is kept in memory only if the request has credentials for an entry of `auth`, or is
+    /// a provider's unsigned validation request. Any other body is discarded, because the request will be refused.
     async fn read_body(
         &self,
         head: &Parts,
@@ -311,6 +306,7 @@ impl Shared {
             let client = (!is_proxy).then_some(client);
             self.body_budget.reserve(client, namespace)
         });
+        // HTTP/1 doesn't need its read buffer until the response, so the body can stay there.
         let is_http1 = head.version < http::Version::HTTP_2;
         let payload = body::read(body, is_http1, max, timeout, memory)
             .await
@@ -320,7 +316,8 @@ impl Shared {
         Ok(payload)
     }
 
-    /// Processes a request whose body has been read, and returns the response's content.
+    /// Handles a request whose body has been read, after fetching any public keys needed to verify it. It is a
+    /// provider's test of the URL (handshake), a subscription message as from Amazon SNS, or else an event to store.
     async fn reply(
         &self,
         head: &Parts,

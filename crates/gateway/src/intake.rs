@@ -1,5 +1,4 @@
-//! Turns a request whose body has been read into an event in the journal. Knows nothing of sockets, TLS, watches or
-//! readiness.
+//! Turns a fully read request into an event in the journal. Knows nothing of sockets, TLS, watches or readiness.
 //!
 //! ```text
 //!  handler ──▶ accept: verify, limits ──▶ region: hand over? ──▶ deliver ──▶ journal

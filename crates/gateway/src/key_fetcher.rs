@@ -1,5 +1,4 @@
-//! Fetches the keys to verify requests with from URLs: ahead of time, and again when a request names a key that is
-//! missing.
+//! Fetches verification keys from URLs: ahead of time, and again when a request names a missing key.
 
 mod schedule;
 
@@ -28,8 +27,7 @@ use super::{
 };
 use base::time::Clock;
 
-/// Size and time limits of a request that fetches keys from a URL. A key set (JWKS) has some kilobytes, or twenty
-/// if it contains certificates. A single certificate has two.
+/// Limits for fetching keys. A key set (JWKS) has some kilobytes, or twenty with certificates. A certificate has two.
 const BOUNDS: Bounds = Bounds {
     bytes: 64 * 1_024,
     time: Duration::from_secs(10),
@@ -39,28 +37,23 @@ const BOUNDS: Bounds = Bounds {
 /// keys then cause at most two requests a minute to a URL.
 const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Maximum time for which a sender's request waits while the gateway fetches the keys to verify it. Senders wait
-/// some ten seconds for a response.
+/// Maximum time for which a request waits until its keys are fetched. Senders wait some ten seconds for a response.
 const MAX_REQUEST_WAIT: Duration = Duration::from_secs(4);
 
-/// Maximum number of senders' requests that wait at once until the keys to verify them are fetched from a URL. More
-/// are answered 503, because each holds its body in memory.
+/// Maximum number of requests that wait for keys at once. More get a 503, because each holds its body in memory.
 const MAX_WAITERS: usize = 256;
 
 /// Maximum time for which a starting gateway waits for keys from a URL before it becomes ready without them.
 const MAX_STARTUP_WAIT: Duration = Duration::from_secs(3);
 
-/// Maximum number of URLs with keys whose responses the gateway keeps: up to 64 MiB in all. Further URLs give no
-/// keys, and the Ingestor's condition says so.
+/// Maximum number of cached key URLs, up to 64 MiB in all. More give no keys, and the Ingestor's condition says so.
 const MAX_URLS: usize = 1_024;
 
-/// Maximum number of URLs with keys for the Ingestors of one namespace, which leaves room for other namespaces. A
-/// team has a handful of issuers.
+/// Maximum number of key URLs of one namespace, which leaves room for others. A team has a handful of issuers.
 const MAX_URLS_PER_NAMESPACE: usize = 64;
 
-/// Maximum number of certificates that the gateway fetches from one host within [`MIN_FETCH_INTERVAL`] for requests
-/// to one namespace. Such a request names the URL of its certificate, and anybody can send one, so each namespace
-/// has a limit of its own. Two would be enough: the host's new certificate and its old one.
+/// Maximum number of certificates fetched from one host within [`MIN_FETCH_INTERVAL`]. Any sender can name their URLs,
+/// so each namespace has its own limit. Two would be enough: the host's new certificate and its old one.
 const MAX_URLS_PER_HOST: usize = 8;
 
 /// Fetches keys to verify requests with, each URL at a limited rate, and remembers the last responses of the URLs.
@@ -73,16 +66,14 @@ pub(super) struct KeyFetcher {
     waiters: Semaphore,
 }
 
-/// State of one URL with keys. Only one request to the URL runs at a time, and everyone who needs the keys waits
-/// for its response.
+/// Cache entry of one key URL. Only one fetch runs at a time, and everyone who needs the keys waits for it.
 #[derive(Debug, Default)]
 struct UrlState {
     last_fetch: AsyncMutex<Option<FetchResult>>,
     keys_changed: Notify,
     /// Namespace whose endpoint got a request that names this URL. `None`: an Ingestor's `auth` names it.
     requested_in: Option<Box<str>>,
-    /// Certificate at this URL, which verifies the requests that name the URL. It never changes, so it is kept for
-    /// all namespaces.
+    /// Certificate at this URL, which verifies the requests that name it. It never changes, so all namespaces share it.
     certificate: OnceLock<Bytes>,
 }
 
@@ -109,6 +100,7 @@ impl fmt::Debug for KeyFetcher {
 }
 
 impl KeyFetcher {
+    /// Creates a fetcher of public keys. `guarded_client` is an HTTP client that refuses addresses inside the cluster.
     pub(super) fn new(guard: Guard, clock: Arc<dyn Clock>) -> Self {
         Self {
             guarded_client: guard,
@@ -119,9 +111,8 @@ impl KeyFetcher {
         }
     }
 
-    /// Returns the keys or the certificate at a URL, without which a request to an endpoint in `namespace` can't be
-    /// verified. Keys are at most [`MIN_FETCH_INTERVAL`] old. Fails if the URL doesn't return them in time, or the
-    /// gateway's own limits forbid a request to it now.
+    /// Returns the public keys or the certificate at a URL, to verify a request to `namespace`. Keys are at most
+    /// [`MIN_FETCH_INTERVAL`] old. Fails if the URL doesn't answer in time, or a limit on URLs or waiters is reached.
     pub(super) async fn fetch_for_request(
         &self,
         url: &str,
@@ -138,7 +129,9 @@ impl KeyFetcher {
         let result = tokio::time::timeout(MAX_REQUEST_WAIT, fetching).await;
         let result = result.map_err(|_late| "it did not answer in time")?;
         let body = result.into_fresh_body()?;
-        if state.requested_in.is_some() && Certificate::read(&body).is_ok() {
+        // An SNS message names its signing certificate, which unlike a key set never changes and is cached for ever.
+        let is_named_by_request = state.requested_in.is_some();
+        if is_named_by_request && Certificate::read(&body).is_ok() {
             state.certificate.get_or_init(|| body.clone());
         }
         Ok(body)
@@ -149,9 +142,9 @@ impl KeyFetcher {
         self.guarded_client.get(url, bounds).await.map(drop)
     }
 
-    /// Returns the entry with the last response of a URL with keys, or `None` if there are too many URLs.
-    /// `requested_in` is the namespace whose endpoint got a request that names the URL. The sender may have invented
-    /// the URL, so each namespace may have at most [`MAX_URLS_PER_HOST`] of one host.
+    /// Returns the cache entry of a public-key URL. A new one is inserted after evicting stale ones. `None`: too many
+    /// URLs. `requesting_namespace` is set if a request names the URL, and not an Ingestor. Senders can invent such
+    /// URLs, so a namespace may have only [`MAX_URLS_PER_HOST`] per host that haven't returned a valid certificate.
     fn url_state(&self, url: &str, requested_in: Option<&str>) -> Option<Arc<UrlState>> {
         let mut urls = self.urls.lock();
         if let Some(state) = urls.get(url) {
@@ -222,8 +215,8 @@ impl KeyFetcher {
         result
     }
 
-    /// Waits until the gateway has room for one more URL with an Ingestor's keys, and returns the URL's entry.
-    /// Meanwhile, the Ingestor's condition says that there are too many URLs. `None`: the gateway is stopping.
+    /// Waits until the namespace and the whole cache both have room for another key URL. Returns the namespace's permit
+    /// and the cache entry. Meanwhile, reports the keys as unavailable (`Away`). `None`: the gateway is stopping.
     async fn wait_for_url_slot(
         &self,
         name: &Name,
@@ -314,7 +307,7 @@ impl KeyFetcher {
     }
 }
 
-/// Converts the keys at a URL, or why there are none, to the form in which the catalog keeps Secrets.
+/// Wraps fetched keys like a Secret with a single, unnamed value. A failed fetch becomes `Away` (unavailable).
 fn to_secret_read(keys: &Result<Bytes, String>) -> SecretRead {
     match keys {
         Ok(body) => {

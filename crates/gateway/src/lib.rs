@@ -112,8 +112,7 @@ fn joined(invalid: &[options::Invalid]) -> String {
 /// Name of the `/readyz` condition that fails until every endpoint works as its Ingestor says.
 pub const GATE: &str = "gateway";
 
-/// Name of the `/readyz` condition that fails while the journal accepts no events. The code that opens the journal
-/// adds this condition.
+/// Name of the `/readyz` condition that fails while the journal accepts no events. The journal's opener adds it.
 pub const JOURNAL: &str = "journal";
 
 /// Name of the `/readyz` condition that fails if the API server refuses to show Ingestors to the gateway.
@@ -137,6 +136,7 @@ pub struct Surroundings<'a> {
 }
 
 impl fmt::Debug for Surroundings<'_> {
+    /// Formats the gateway's dependencies (Kubernetes client, journal, clock and so on), showing only the journal.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Surroundings")
             .field("journal", &self.journal)
@@ -166,8 +166,7 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    /// Checks the gateway's options and reads its TLS certificate, so that a process learns what is wrong with them
-    /// before it has started anything.
+    /// Validates the gateway's options and loads its TLS certificate, so that mistakes show before anything starts.
     ///
     /// # Errors
     /// An option is invalid, or the files with the TLS certificate can't be used.
@@ -188,8 +187,7 @@ impl Prepared {
         })
     }
 
-    /// Sets the gateway's region, and the other `regions` in which `spec.placement` may store events. `None`: the
-    /// gateway knows no other region.
+    /// Sets the gateway's own region, and the other regions, if any, in which `spec.placement` may store events.
     #[must_use]
     pub fn among(self, region: &str, regions: Option<Arc<Regions>>) -> Self {
         let regions = KnownRegions {
@@ -199,8 +197,7 @@ impl Prepared {
         Self { regions, ..self }
     }
 
-    /// Configures the gateway to accept no events, as after a drain. It then only tells the cores what it knows
-    /// about Ingestors.
+    /// Makes the gateway start already drained: it accepts no events, and only reports Ingestors' states to cores.
     #[must_use]
     pub fn shut(self) -> Self {
         Self {
@@ -209,7 +206,8 @@ impl Prepared {
         }
     }
 
-    /// Creates the state that all requests share, and registers its metrics.
+    /// Creates the state that all requests share, and registers its metrics. `Parts` adapts the journal to its narrower
+    /// traits, and `process` has the process-wide clock, tasks and metrics registry.
     fn into_shared(
         self,
         process: &Surroundings<'_>,
@@ -294,14 +292,16 @@ impl Gateway {
         Self::serve(Prepared::of(options).await?, process).await
     }
 
-    /// Binds the gateway's socket, starts its watches, and serves requests. The condition [`GATE`] of `/readyz` is
-    /// met when every endpoint works as its Ingestor says.
+    /// Binds the gateway's socket, starts its watches, and serves requests. Adds two `/readyz` checks: [`GATE`] passes
+    /// once all endpoints are loaded, and [`ACCESS`] while Ingestors may be watched. Also starts the slow lane (a
+    /// low-priority thread for often refused connections) and the client that sends to Destinations (`outbound`).
     ///
     /// # Errors
     /// The socket can't be bound, or the metrics can't be registered.
     pub async fn serve(prepared: Prepared, process: Surroundings<'_>) -> Result<Handle, Error> {
         let (clock, tasks) = (&process.clock, process.tasks);
         let certificates = prepared.certificates.clone();
+        // `Parts` adapts the journal to its narrower traits.
         let journal = Arc::new(Parts(Arc::clone(&process.journal)));
         let shared = prepared.into_shared(&process, &journal)?;
         let (socket, address) = listen(shared.options.listen).await?;
@@ -410,7 +410,7 @@ impl Handle {
         Arc::new(self.outbound.clone())
     }
 
-    /// Returns the service that accepts events from other regions.
+    /// Returns the receiver that stores, in this gateway's journal, the events that other regions forward.
     #[must_use]
     pub fn taker(&self) -> Arc<dyn Taker> {
         Arc::new(RegionTaker {
@@ -439,8 +439,7 @@ impl Handle {
             return;
         }
         self.abort.cancel();
-        // This wait is short, because the listener only drops its connections. An error means that it has already
-        // ended.
+        // This wait is short, because the listener only drops its connections. An error means that it has ended.
         drop(ended.wait_for(|ended| *ended).await);
     }
 }

@@ -24,12 +24,10 @@ use super::{
 };
 use endpoint::{address, limits::network_of};
 
-/// Wait before the next connection is accepted if the kernel has no file descriptors or memory for it. Some
-/// connections must close first.
+/// Wait before the next accept if the kernel has no file descriptors or memory, so that some connections can close.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Interval at which old failed requests of client addresses are forgotten, and refused requests that had no log
-/// line are reported in the log.
+/// Interval at which old failures of client addresses are forgotten, and suppressed refusals are logged.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How many connections without an accepted event an address may open: the average per second, and the number at
@@ -56,15 +54,14 @@ pub(super) struct Dispatcher {
     pub(super) slow_lane: SlowLane,
 }
 
-/// Tasks that serve the open connections of senders. A task that returns its connection wants another Tokio runtime
-/// to serve it.
+/// Tasks that serve open connections. A task returns its connection if another Tokio runtime must take it over.
 type Connections = JoinSet<Option<MovableConnection>>;
 
 impl Listener {
     /// Accepts connections until the gateway drains, and then waits until the open ones end.
     ///
-    /// Connections live in a set of their own instead of the process's tasks: they are joined here,
-    /// and a task's span would be entered at every poll.
+    /// Connections have their own `JoinSet` instead of `Tasks`: they are joined here, and `Tasks` would enter a tracing
+    /// span at every poll. A sweep expires each address's counts of failures and of connections without events.
     pub(super) async fn run(self) {
         let (dispatcher, shared) = (&self.dispatcher, &self.dispatcher.shared);
         let stop = shared.tasks.token();
@@ -123,8 +120,9 @@ impl Listener {
 }
 
 impl Dispatcher {
-    /// Creates the future that serves an accepted connection. The connection starts in the slow lane (the thread for
-    /// refused senders) if its address has lately opened too many connections that brought no accepted event.
+    /// Creates the future that serves an accepted connection and can move between threads. `lane_state` tracks
+    /// refusals, and moves it to the slow lane (a low-priority thread). It starts there if its address has lately
+    /// opened too many connections without an accepted event. Trusted proxies are exempt.
     fn prepare(&self, stream: TcpStream, peer: IpAddr, slot: Slot<IpAddr>) -> MovableConnection {
         let shared = Arc::clone(&self.shared);
         let is_proxy = address::within(&shared.options.trusted_proxies, peer);
@@ -152,7 +150,8 @@ impl Dispatcher {
         })
     }
 
-    /// Starts a task for a connection, on a separate thread if the connection's requests keep being refused.
+    /// Spawns a connection's task on the main runtime, or on the slow lane: a low-priority runtime for connections
+    /// whose requests keep being refused. The guard counts the connection there, and throttles its CPU use.
     fn spawn(&self, connection: MovableConnection, connections: &mut Connections) {
         if connection.is_in_slow_lane() {
             let guard = self.slow_lane.enter();

@@ -39,6 +39,8 @@ pub(super) struct Metrics {
 }
 
 impl Metrics {
+    /// Registers the gateway's metrics. A request is `replayed` if it is a duplicate, and `handed_over` if another
+    /// region stored it. Connections "apart" are those on the low-priority thread. `STEP_BUCKETS` are latency buckets.
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let add = Registrar(registry);
         let requests = add.counters("gateway_requests_total", "Requests by outcome", "outcome")?;

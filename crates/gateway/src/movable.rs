@@ -22,8 +22,8 @@ pub(super) struct MovableConnection {
 }
 
 impl MovableConnection {
-    /// Wraps the future that serves a connection, so that it can move to another thread. `score` records whether
-    /// the connection's requests are refused, and the [`Socket`] in the future must have the same `score`.
+    /// Wraps a connection's future, so that it can move to a low-priority thread when its requests keep being refused,
+    /// and back. `lane_state` decides this, and must be shared with the [`Socket`] in the future.
     pub(super) fn new(
         score: Arc<SenderScore>,
         connection: impl Future<Output = ()> + Send + 'static,
@@ -38,8 +38,8 @@ impl MovableConnection {
         self.score.is_in_slow_lane()
     }
 
-    /// Serves the connection until it ends, and returns `None`. Returns the connection earlier if it must move to or
-    /// from the slow lane (the thread for refused senders). `slow_lane` is set while it runs there.
+    /// Serves the connection until it ends (`None`), or returns it to be respawned on another runtime. It moves to or
+    /// from the slow lane, a CPU-throttled thread that isolates often refused clients. `slow_lane` is set while there.
     pub(super) async fn run(mut self, slow_lane: Option<SlowLaneGuard>) -> Option<Self> {
         let ended = poll_fn(|cx| {
             let ended = self.connection.as_mut().poll(cx).is_ready();
@@ -60,8 +60,7 @@ impl MovableConnection {
     }
 }
 
-/// Socket of a connection. After another Tokio runtime has taken the connection over, the socket is registered
-/// there at its next use.
+/// Socket of a connection. After a move to another Tokio runtime, it registers there at its next use.
 #[derive(Debug)]
 pub(super) struct Socket {
     /// TCP stream of the connection. `None` if a Tokio runtime could not take it over. The connection then ends.
@@ -70,6 +69,8 @@ pub(super) struct Socket {
 }
 
 impl Socket {
+    /// Wraps a stream that can move to another Tokio runtime, as `lane_state` signals. The stream is an `Option`,
+    /// because it is taken out to be registered there.
     pub(super) const fn new(stream: TcpStream, score: Arc<SenderScore>) -> Self {
         Self {
             stream: Some(stream),

@@ -18,8 +18,7 @@ pub struct Options {
     pub tls: Option<TlsFiles>,
     /// True if the gateway may serve plain HTTP on an address that other machines can reach.
     pub allow_plain_http: bool,
-    /// URL by which senders reach the gateway: the part of endpoints' URLs before `/hooks`. `None`: the gateway's
-    /// own address.
+    /// Part of endpoints' URLs before `/hooks`, as senders see it. `None`: the gateway's own address.
     pub public_url: Option<String>,
     /// Networks of trusted proxies, whose `X-Forwarded-For` header names the client.
     pub trusted_proxies: Vec<IpNet>,
@@ -57,15 +56,13 @@ pub struct Limits {
     pub headers: usize,
     /// Maximum size of a request's header, in bytes.
     pub header_bytes: usize,
-    /// Maximum length of a request's path and query, in bytes. The longest in practice are signed query strings of
-    /// some 2 KiB.
+    /// Maximum length of a request's path and query, in bytes. The longest in practice, signed queries, have 2 KiB.
     pub target_bytes: usize,
     /// Maximum size of a request's body at any endpoint, in bytes. An Ingestor's own limit can't exceed it.
     pub body_bytes: usize,
     /// Maximum number of bytes of request bodies in memory at once. More requests are answered 503.
     pub bodies_bytes: usize,
-    /// Maximum number of bytes of request bodies in memory from one client address. Trusted proxies have no such
-    /// limit. The default is an eighth of the total, and at least one body.
+    /// Maximum bytes of bodies in memory per address, except trusted proxies. Default: total / 8, at least one body.
     pub bodies_bytes_per_address: usize,
     /// Maximum number of bytes of request bodies in memory for all endpoints of one namespace. The default is three
     /// quarters of the total, and the rest is left for other namespaces.
@@ -76,8 +73,7 @@ pub struct Limits {
     pub body_timeout: Duration,
     /// Maximum time for which a connection may be open without a request.
     pub idle_timeout: Duration,
-    /// Maximum time for which a response waits until the event is processed, if the sender asks for it with
-    /// `Prefer: wait`.
+    /// Maximum time for which a response waits until the event is processed, if the sender sets `Prefer: wait`.
     pub wait: Duration,
     /// Maximum number of requests that may wait at once until their event is processed.
     pub waiters: usize,
@@ -99,12 +95,10 @@ pub struct Invalid {
 /// Number of bytes that HTTP/2 counts for a header field in addition to its name and value (RFC 9113, 6.5.2).
 const FIELD_OVERHEAD: usize = 32;
 
-/// Number of pseudo-header fields into which HTTP/2 turns the request line and `Host`, and one more for an
-/// extension.
+/// Number of HTTP/2 pseudo-header fields for the request line and `Host`, plus one for an extension.
 const PSEUDO_FIELDS: usize = 5;
 
-/// Maximum number of bytes of HTTP/2's pseudo-header fields: their names, the method, the scheme and the longest
-/// authority. A DNS name has at most 253 bytes.
+/// Maximum bytes of HTTP/2's pseudo-header fields: names, method, scheme and authority (a DNS name: up to 253 bytes).
 const PSEUDO_BYTES: usize = 512;
 
 /// Maximum length of a request's path and query, in bytes.
@@ -121,9 +115,8 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Returns the maximum size of a request's header that the HTTP/2 library accepts, in bytes: twice that of the
-    /// largest header that the gateway serves. The library refuses a longer one with status 431 and no explanation.
-    /// Between the two sizes, the gateway itself refuses the header and says what is wrong.
+    /// Returns hyper's limit for an HTTP/2 header, in bytes: twice the largest that the gateway serves. Hyper refuses a
+    /// longer one with a bare 431. Between the two sizes, the gateway refuses the header and says what is wrong.
     pub(super) fn header_list_bytes(&self) -> u32 {
         let overhead = (self.headers + PSEUDO_FIELDS) * FIELD_OVERHEAD + PSEUDO_BYTES;
         let largest_served = self.header_bytes + self.target_bytes + overhead;
@@ -179,6 +172,7 @@ impl Limits {
         if self.body_bytes == 0 {
             refuse("limits.body_bytes", "must be at least 1");
         }
+        // `body_bytes` limits one body. The `bodies_bytes*` limit all buffered bodies together, so one must fit.
         let one_body = "must be at least limits.body_bytes";
         if self.bodies_bytes < self.body_bytes {
             refuse("limits.bodies_bytes", one_body);
@@ -189,6 +183,7 @@ impl Limits {
         if self.bodies_bytes_per_tenant < self.body_bytes {
             refuse("limits.bodies_bytes_per_tenant", one_body);
         }
+        // `waiters` limits the requests that wait until their event is processed (`Prefer: wait`).
         if self.waiters > bounds::WAITERS {
             refuse("limits.waiters", "must be at most 1,000,000");
         }
@@ -206,8 +201,8 @@ impl Limits {
 }
 
 impl Options {
-    /// Returns gateway options for plain HTTP on a free port of the loopback address. Senders' keys can't be
-    /// fetched from URLs, and everything else has its default.
+    /// Returns options for plain HTTP on a free loopback port, where `allow_plain_http` isn't needed. No keys are
+    /// fetched, Destinations may reach no private network (`receivers`), and no events are cached (`recent_bytes`).
     #[must_use]
     pub fn loopback() -> Self {
         Self {

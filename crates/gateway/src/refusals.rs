@@ -33,8 +33,7 @@ pub(super) struct RefusalLog {
 
 #[derive(Debug)]
 struct ReasonEntry {
-    /// Number of requests that were refused for one reason, and details of the last one. The field `client` is
-    /// empty in memory, and is filled in only when the requests are reported.
+    /// Count of the refused requests, and details of the last one. Its `client` is filled in only for a report.
     requests: RefusedRequests,
     client: IpAddr,
     /// Time of the last log line about requests that were refused for this reason, since the gateway's start.
@@ -95,8 +94,7 @@ impl RefusalLog {
         })
     }
 
-    /// Returns the refused requests about which the log should get a line now, by reason. They then count as
-    /// logged.
+    /// Returns, by reason, the suppressed refusals that are due for a log line, and marks them as logged.
     pub(super) fn take_unlogged(
         &mut self,
         now: Duration,
@@ -125,6 +123,7 @@ impl RefusalLog {
 }
 
 impl ReasonEntry {
+    /// Returns the report on the requests refused for one reason. The last client's address is formatted only now.
     fn to_report(&self) -> RefusedRequests {
         RefusedRequests {
             client: self.client.to_string(),

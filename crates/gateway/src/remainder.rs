@@ -1,5 +1,4 @@
-//! Reads the rest of an HTTP/2 request's body after the response was sent. Otherwise some senders would lose the
-//! response.
+//! Reads the rest of an HTTP/2 request's body after the response was sent, so that no sender loses the response.
 //!
 //! The library resets the stream of a body that is dropped early. A client may not drop the answer because of
 //! that, but curl 7.88 does, and so do others.
@@ -68,6 +67,7 @@ impl Drop for DrainOnDrop {
     }
 }
 
+/// Discards the rest of an HTTP/2 body, because a stream reset makes some clients lose the response.
 async fn drain(mut body: Incoming) {
     let pieces = async {
         while let Ok(Some(Ok(_))) = tokio::time::timeout(LINGER_SILENCE, body.frame()).await {}

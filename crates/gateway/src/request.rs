@@ -12,8 +12,7 @@ use endpoint::problem::Kind;
 use peer::clients::Chain;
 use verify::Request;
 
-/// A request in progress. If this value is dropped before the request was counted, the sender went away, and the
-/// request counts as aborted.
+/// A request in progress. If it is dropped before it was counted, the sender went away, and it counts as aborted.
 pub(crate) struct PendingRequest<'a> {
     pub(crate) metrics: &'a Metrics,
     pub(crate) span: Span,
@@ -47,8 +46,7 @@ pub(crate) fn certificates(head: &Parts) -> &[CertificateDer<'static>] {
     chain.map(|chain| &**chain).unwrap_or_default()
 }
 
-/// Creates a random UUID with the thread's random number generator. The system's generator would cost a system call
-/// per request.
+/// Creates a random UUID with the thread's generator, because the system's would cost a system call per request.
 pub(crate) fn random_uuid() -> Uuid {
     let mut bytes = [0; 16];
     rand::rng().fill_bytes(&mut bytes);

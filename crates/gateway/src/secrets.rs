@@ -1,5 +1,4 @@
-//! Keeps track of the Secrets, `ConfigMap`s and URLs with keys that Ingestors reference, and decides which of them
-//! to watch. Does no I/O.
+//! Tracks the Secrets, `ConfigMap`s and URLs that Ingestors reference, and decides which to watch. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,14 +36,12 @@ pub enum SecretRead {
 pub struct WatchKey {
     pub kind: KeySource,
     pub namespace: String,
-    /// Name of the watched object. `None`: the watch covers all Secrets or `ConfigMap`s of the namespace, and only
-    /// the referenced ones are kept.
+    /// Name of the watched object. `None`: the whole namespace is watched, and only referenced objects are kept.
     pub name: Option<String>,
 }
 
-/// Maximum number of Secrets that the gateway watches one by one in a namespace. With such watches, it reads no
-/// other Secret, and a role with `resourceNames` suffices. If Ingestors reference more Secrets, one watch of the
-/// whole namespace costs the API server less.
+/// Maximum number of Secrets per namespace that are watched one by one, which reads no other Secret and works with
+/// `resourceNames` in a role. For more, one watch of the whole namespace costs the API server less.
 const MAX_NAMED_WATCHES: usize = 8;
 
 /// Secrets, `ConfigMap`s or URLs that Ingestors reference, and the tasks that watch them or fetch them regularly.
@@ -57,11 +54,12 @@ pub struct References {
     by_name_only: BTreeSet<String>,
     /// Watches that must run now, so that the gateway learns of changes of all referenced Secrets.
     watches: BTreeSet<WatchKey>,
-    /// Watches that have become necessary or superfluous since the last call of [`References::turned`].
+    /// Watches that have become necessary or superfluous since the last [`References::take_watch_changes`].
     changed_watches: BTreeSet<WatchKey>,
 }
 
 impl References {
+    /// Creates an empty index of which Ingestors reference which Secrets, `ConfigMap`s or URLs (by `kind`).
     #[must_use]
     pub fn new(kind: KeySource) -> Self {
         Self {
@@ -116,8 +114,7 @@ impl References {
         }
     }
 
-    /// Replaces the watch of all Secrets in a namespace by a watch for each referenced Secret, or the other way
-    /// round.
+    /// Replaces the watch of all Secrets in a namespace by one watch per referenced Secret, or the reverse.
     fn replace_watches(&mut self, namespace: &str, by_name: bool) {
         let watches_from = self.watches.range(self.watch_key(namespace, None)..);
         let old_watches = watches_from.take_while(|key| key.namespace == namespace);
@@ -141,7 +138,7 @@ impl References {
         }
     }
 
-    /// Records whether a watch must run, and remembers a change for [`References::turned`].
+    /// Adds or removes a watch of referenced Secrets, and queues a change for [`References::take_watch_changes`].
     fn set_needed(&mut self, key: WatchKey, needed: bool) {
         let changed = if needed {
             self.watches.insert(key.clone())
@@ -173,7 +170,7 @@ impl References {
         }
     }
 
-    /// Returns the identifier of the watch that reports changes of a Secret.
+    /// Returns which watch covers a Secret: its own, or that of its whole namespace if many are referenced there.
     #[must_use]
     pub fn watch_of(&self, namespace: &str, secret: &str) -> WatchKey {
         let count = self.users.get(namespace).map_or(0, BTreeMap::len);

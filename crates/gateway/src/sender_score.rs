@@ -1,5 +1,4 @@
-//! Records whether the requests of a connection are accepted or refused, to decide which thread serves the
-//! connection. Does no I/O.
+//! Decides from a connection's accepted and refused requests which thread serves it. Does no I/O.
 //!
 //! Connections are judged, and not addresses, since many senders may have one address. The connections of a
 //! trusted proxy are never judged: each of them carries the requests of many.
@@ -14,7 +13,7 @@ const SLOW_LANE_THRESHOLD: u32 = 8;
 /// refused senders. A sender that keeps exceeding its limit has a refused request among so many.
 const ACCEPTED_TO_RECOVER: u32 = 32;
 
-/// Record of whether the requests of one connection were accepted or refused.
+/// State that decides whether a connection runs in the slow lane, the low-priority thread for refused senders.
 #[derive(Debug)]
 pub(super) struct SenderScore {
     /// Score of the connection, which rises with refusals and falls with accepted events: see [`Outcome::next_penalty`].
@@ -37,8 +36,9 @@ pub(super) enum Outcome {
 }
 
 impl Outcome {
-    /// Returns a connection's penalty after a request with this outcome. From [`SLOW_LANE_THRESHOLD`] on, the
-    /// connection is served by the thread for refused senders (the slow lane).
+    /// Returns a connection's penalty after a request. Below [`SLOW_LANE_THRESHOLD`], it counts refusals in a row. From
+    /// there on, the connection runs on a low-priority thread, and each accepted request counts down. To return, a
+    /// rate-limited connection needs [`ACCEPTED_TO_RECOVER`] accepted requests, and a refused one needs one.
     const fn next_penalty(self, penalty: u32) -> u32 {
         match self {
             Self::Accepted if penalty <= SLOW_LANE_THRESHOLD => 0,
@@ -51,8 +51,8 @@ impl Outcome {
 }
 
 impl SenderScore {
-    /// Creates a new connection's record. `is_scored`: many refused requests move it to a separate, slower thread.
-    /// `starts_slow`: it starts there, because too many connections of its address have brought no event.
+    /// Creates a new connection's state. If `may_demote`, repeated refusals move it to the slow lane (a low-priority
+    /// thread). If also `starts_slow`, it starts there, so its socket must register with that thread's runtime.
     pub(super) const fn new(is_scored: bool, starts_slow: bool) -> Self {
         Self {
             penalty: AtomicU32::new(if starts_slow { SLOW_LANE_THRESHOLD } else { 0 }),
@@ -62,7 +62,8 @@ impl SenderScore {
         }
     }
 
-    /// Records the result of a request on this connection. Returns true for the connection's first accepted event.
+    /// Updates the penalty that moves an often refused connection to a low-priority thread. Connections of trusted
+    /// proxies are never demoted. Returns true for the connection's first accepted event.
     pub(super) fn record(&self, outcome: Outcome) -> bool {
         if !self.is_scored {
             return false;
@@ -78,8 +79,7 @@ impl SenderScore {
         self.is_scored && self.penalty.load(Ordering::Relaxed) >= SLOW_LANE_THRESHOLD
     }
 
-    /// Returns whether the connection has brought no accepted event. A connection without any request counts, too,
-    /// because its handshake cost more than a request.
+    /// Returns whether the connection brought no accepted event. One without requests counts: its handshake costs more.
     pub(super) fn was_eventless(&self) -> bool {
         self.is_scored && !self.has_accepted.load(Ordering::Relaxed)
     }

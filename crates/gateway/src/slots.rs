@@ -4,11 +4,11 @@ use std::{collections::HashMap, hash::Hash, sync::Arc};
 
 use parking_lot::Mutex;
 
-/// Number of slots that each key holds. A key without any takes no memory.
+/// Semaphore with a separate count of permits for each key. A key without permits takes no memory.
 #[derive(Debug)]
 pub(super) struct Slots<K>(Arc<Mutex<HashMap<K, usize>>>);
 
-/// One slot of a key. It is free again when this value is dropped, which also happens when its task panics.
+/// One permit of a key. It is released on drop, which also happens when its task panics.
 #[derive(Debug)]
 pub(super) struct Slot<K: Eq + Hash> {
     slots: Slots<K>,
@@ -21,7 +21,7 @@ impl<K: Clone + Eq + Hash> Slots<K> {
         Self(Arc::default())
     }
 
-    /// Takes another slot for `key`, unless it already holds `limit` slots.
+    /// Takes another permit for `key`, unless it already holds `limit` permits.
     pub(super) fn try_acquire(&self, key: K, limit: usize) -> Option<Slot<K>> {
         let mut counts = self.0.lock();
         let held = counts.entry(key.clone()).or_default();
@@ -35,7 +35,7 @@ impl<K: Clone + Eq + Hash> Slots<K> {
 }
 
 impl<K: Eq + Hash> Slot<K> {
-    /// Returns whether this slot's key holds so many that it will soon be refused more.
+    /// Returns whether this permit's key holds three quarters of its limit.
     pub(super) fn is_near_limit(&self) -> bool {
         let held = self.slots.0.lock().get(&self.key).copied();
         is_near_limit(held.unwrap_or_default(), self.limit)
@@ -43,6 +43,7 @@ impl<K: Eq + Hash> Slot<K> {
 }
 
 impl<K: Eq + Hash> Drop for Slot<K> {
+    /// Releases one permit of the key, such as one connection of an address, and forgets a key that has none left.
     fn drop(&mut self) {
         let mut counts = self.slots.0.lock();
         if let Some(held) = counts.get_mut(&self.key) {

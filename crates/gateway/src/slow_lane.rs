@@ -1,5 +1,4 @@
-//! Runs a separate thread for connections whose requests are refused or over a limit. However many there are, they
-//! take no time from others.
+//! Runs a separate thread for refused or rate-limited connections, so that they take no time from others.
 //!
 //! The thread works in turns. In each it does what came since the last one, and then it rests, so that it has a
 //! bounded part of one CPU; and where there isn't CPU for all, the kernel lets other threads go first. What
@@ -31,8 +30,7 @@ const MAX_PAUSE: Duration = Duration::from_millis(100);
 /// Working time after which the thread pauses. If a piece of work takes longer, the pause is longer, too.
 const MAX_WORK_TIME: Duration = Duration::from_millis(15);
 
-/// Returns how long the slow lane's thread pauses after it has worked for the time `turn`. So it takes three
-/// quarters of a CPU at most.
+/// Returns how long the slow lane's thread pauses after `work_time`. So it takes three quarters of a CPU at most.
 fn pause_after(work_time: Duration) -> Duration {
     (work_time / 3).clamp(MIN_PAUSE, MAX_PAUSE)
 }
@@ -119,7 +117,7 @@ impl SlowLane {
         &self.runtime
     }
 
-    /// Counts another connection on this thread for senders of refused requests, until the result is dropped.
+    /// Registers a connection on the low-priority thread that serves refused senders, until the guard is dropped.
     pub(super) fn enter(&self) -> SlowLaneGuard {
         self.connections.inc();
         SlowLaneGuard {
@@ -130,9 +128,8 @@ impl SlowLane {
 }
 
 impl SlowLaneGuard {
-    /// Pauses the thread for refused senders if it has worked for too long without a pause. The thread calls this
-    /// after each piece of work for the connection. Otherwise a sender that always has more to send would keep the
-    /// thread from pausing.
+    /// Pauses the slow lane's thread if it has worked for too long. This is called after each poll of a connection,
+    /// because a sender that always has more to send would otherwise keep the thread from pausing.
     pub(super) fn pause_if_due(&self) {
         let worked = self.work_timer.elapsed();
         if worked >= MAX_WORK_TIME {

@@ -31,8 +31,7 @@ impl SourceLimiter {
         }
     }
 
-    /// Stores the tenant of each changed Ingestor that gets events from inside the cluster. `None`: the Ingestor
-    /// gets no such events any more.
+    /// Stores the tenant of each changed Ingestor with an in-cluster source. `None`: it has no such source any more.
     pub(super) fn update(&self, changed: Vec<(IngestorUid, Option<Arc<Tenant>>)>) {
         if changed.is_empty() {
             return;
@@ -61,6 +60,7 @@ impl SourceLimit for SourceLimiter {
             .map_or(Ok(()), |(tenant, now)| tenant.check_sources(now))
     }
 
+    /// Charges `events` from inside the cluster (watched objects, logs) to the rate limit of the Ingestor's namespace.
     fn spend(&self, ingestor: &IngestorUid, events: u64) {
         if let Some((tenant, now)) = self.tenant_and_uptime(ingestor) {
             tenant.spend_sources(events, now);

@@ -15,8 +15,7 @@ use zeroize::Zeroizing;
 use super::{metrics::Metrics, options::TlsFiles};
 use peer::{clients::Anyone, expiry, settling::Settling};
 
-/// Interval at which the files with the TLS certificate and key are checked for changes. A rotated certificate is
-/// served within a second or two.
+/// Interval at which the certificate and key files are checked. A rotated certificate is served within two seconds.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reason why the gateway's TLS certificate and key can't be used. A running gateway continues with the old ones.
@@ -66,8 +65,7 @@ impl PemContents {
         })
     }
 
-    /// Returns a digest that shows whether the files with certificate and key have changed, whichever way they were
-    /// replaced. Only this digest is kept for the comparison, and not the key.
+    /// Returns a digest that detects any change of the files, so that the key needn't be kept for the comparison.
     fn digest(&self) -> [u8; 32] {
         let digest = Sha256::new_with_prefix(&self.certificate);
         digest.chain_update(&self.key).finalize().into()

@@ -1,5 +1,4 @@
-//! Watches Ingestors, namespaces and Secrets in the Kubernetes API, and reports their changes to the gateway's
-//! catalog.
+//! Watches Ingestors, namespaces and Secrets, and reports their changes to the gateway's catalog.
 
 mod rereads;
 
@@ -47,24 +46,21 @@ use ops::kube::{
     waits::WatchBackoff,
 };
 
-/// Queue of changes that Kubernetes watches report to the gateway's catalog of Ingestors. A whole list of Ingestors
-/// counts as one. If the catalog is busy, the watches wait, and with them the API server.
+/// Sends watch events to the catalog. A whole list counts as one. A busy catalog holds up watches and API server.
 pub(super) type Inputs = mpsc::Sender<Input>;
 
 /// Time after which the gateway asks again for Secrets that it may not read. Once it may, it must use them as
 /// quickly as changed ones. One request per second costs the API server little.
 const FORBIDDEN_RETRY: Duration = Duration::from_secs(1);
 
-/// Wait before the Secrets of a namespace are listed again. Many Ingestors that are created at once then cost one
-/// list, and there are at most ten lists per second.
+/// Wait before Secrets are listed again, so that many new Ingestors cost one list, and at most ten run per second.
 const RELIST_DELAY: Duration = Duration::from_millis(100);
 
 /// Maximum number of Secrets that are read one by one. Each costs the API server about as much as a page of a list,
 /// however many others the namespace has. If there are more, all Secrets of the namespace are listed.
 const MAX_SINGLE_READS: usize = 32;
 
-/// A change that a Kubernetes watch reports. The API server sends a list object by object, but it is reported as a
-/// whole.
+/// A change that a watch reports. A list is one change, although the API server sends it object by object.
 enum WatchChange<K> {
     Listed(Vec<K>),
     Applied(K),
@@ -127,7 +123,8 @@ async fn forward<K: Send>(
     }
 }
 
-/// Watches Ingestors of one namespace, or of all.
+/// Watches the Ingestors of one namespace, or of all, and sends each change to the gateway's catalog. Each Ingestor
+/// goes with the rules that the `journal` has last stored for it (`in_force`).
 pub(super) async fn ingestors(
     client: Client,
     namespace: Option<String>,
@@ -180,8 +177,8 @@ pub(super) async fn ingestors(
     Box::pin(forward("Ingestors", changes, sender, stop, to_input)).await;
 }
 
-/// Watches namespaces: their names, UIDs and annotations. `defaults` has the limits of a namespace whose annotations
-/// set none.
+/// Watches namespaces, and sends the UID and tenant limits of each to the gateway's catalog. A namespace's annotations
+/// override the `default_limits`. Invalid annotations are logged and ignored.
 pub(super) async fn namespaces(
     client: Client,
     defaults: Allowance,
@@ -254,8 +251,8 @@ impl KeyObject for ConfigMap {
     const LIST_INPUT: fn(String, BTreeMap<String, SecretRead>) -> Input = Input::ConfigMapsListed;
 }
 
-/// Watches the Secrets or `ConfigMap`s that `key` identifies, and reports their values to the catalog until that
-/// ends. Also reads those that Ingestors newly need (`rereads`).
+/// Watches one Secret or `ConfigMap`, or all of a namespace, and sends their values to the gateway's catalog. `rereads`
+/// names newly referenced objects to read again. Restarts the watch until the catalog is gone.
 pub(super) async fn keys<K: KeyObject>(
     client: Client,
     key: WatchKey,
@@ -338,8 +335,7 @@ async fn follow_secrets<K: KeyObject>(
 /// Reads one Secret of a namespace with a request of its own. Returns its content, with the resource version at
 /// which it was read. `None`: it can't be read this way.
 async fn read_one<K: KeyObject>(api: &Api<K>, name: &str) -> Option<(u64, SecretRead)> {
-    // This is a list instead of a get: the watch already needs the right to list, and a list has a resource version
-    // even if the Secret is missing.
+    // Unlike a get, a list needs no right beyond the watch's, and has a resource version even if the Secret is missing.
     let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
     let list = api.list(&by_name).await.ok()?;
     let version = list.metadata.resource_version?.parse().ok()?;

@@ -1,5 +1,5 @@
-//! Wraps the socket below the HTTP library, and reports to [`Activity`] what is read. It also replaces the
-//! library's own refusals, and lets a refused sender finish writing before the connection is closed.
+//! Wraps the socket below hyper, and reports to [`Activity`] what is read. It also replaces hyper's own refusals, and
+//! lets a refused sender finish writing before the connection is closed.
 
 mod linger;
 mod refusal;
@@ -19,8 +19,7 @@ use self::{linger::Linger, refusal::replacement_for};
 use super::{activity::Activity, frames::FrameScanner};
 use endpoint::problem::Kind;
 
-/// Function that is called when the HTTP library refuses a request by itself. This happens at most once per
-/// connection, because the connection then ends.
+/// Callback for a request that hyper refuses by itself. It runs at most once, because the connection then ends.
 type OnRefusal = Box<dyn FnOnce(Kind) + Send>;
 
 /// Wrapper around a socket that observes what is read and written.
@@ -30,14 +29,15 @@ pub(super) struct WatchedSocket<S> {
     prefix: Bytes,
     activity: Arc<Activity>,
     frames: FrameScanner,
-    /// Unwritten rest of the gateway's own response to a request that the HTTP library has refused. It replaces the
-    /// library's response.
+    /// Unwritten rest of the problem document that replaces hyper's response to a request that it can't parse.
     replacement: Option<Bytes>,
     on_refusal: Option<OnRefusal>,
     linger: Option<Linger>,
 }
 
 impl<S> WatchedSocket<S> {
+    /// Wraps a socket to report its reads to `activity`, and to replace hyper's parse errors by problem documents.
+    /// `already_read` are bytes that were taken from the socket before, which hyper gets first.
     pub(super) fn new(
         socket: S,
         prefix: Bytes,
@@ -112,6 +112,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for WatchedSocket<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for WatchedSocket<S> {
+    /// Writes to the socket, but replaces hyper's response to an unparsable request by the gateway's problem document.
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -123,6 +124,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for WatchedSocket<S> {
         Pin::new(&mut self.socket).poll_write(cx, bytes)
     }
 
+    /// Writes to the socket, but replaces hyper's response to an unparsable request by the gateway's problem document.
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

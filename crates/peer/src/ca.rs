@@ -19,8 +19,7 @@ use base::{
     disk::{make_dir, write_private},
 };
 
-/// Validity of a core's or gateway's certificate. It is renewed long before its end, and useless after a week if
-/// stolen.
+/// Validity of a peer's certificate. It is renewed long before its end, and useless after a week if stolen.
 pub const LEAF_DAYS: i32 = 7;
 
 const AUTHORITY_DAYS: i32 = 3_650;
@@ -61,7 +60,7 @@ pub struct Pair {
 }
 
 impl Pair {
-    /// Writes the certificate and key of a certificate authority into `dir`, where [`Authority::read`] finds them.
+    /// Saves a CA's certificate and key as files in `dir`, where [`Authority::read`] finds them.
     pub fn keep(&self, dir: &Path) -> Result<(), Error> {
         make_dir(dir).map_err(write_error(dir))?;
         write_file(&dir.join("tls.key"), &self.key)?;
@@ -90,8 +89,8 @@ fn date_after(now: Millis, days: i32) -> Option<(i32, u8, u8)> {
     Some((i32::from(day.year()), month.ok()?, day_of_month.ok()?))
 }
 
-/// Sets the expiry of a certificate to `days` after `now`. Its validity begins in the past, so that a peer with a
-/// slow clock accepts it.
+/// Sets a certificate's expiry to `days` after `now`. `not_before` keeps rcgen's default (1975), so that a peer with a
+/// slow clock accepts the certificate.
 fn set_expiry(params: &mut CertificateParams, now: Millis, days: i32) {
     // One day is added, because the certificate expires at the start of that date.
     if let Some((year, month, day)) = date_after(now, days + 1) {
@@ -109,8 +108,7 @@ fn authority_params() -> CertificateParams {
 }
 
 impl Authority {
-    /// Creates a new certificate authority, and also returns its certificate and key to be stored. If `now` is
-    /// `None`, the authority never expires.
+    /// Creates a CA, and also returns its certificate and key to be stored. Without `now`, the CA never expires.
     pub fn create(now: Option<Millis>) -> Result<(Self, Pair), Error> {
         let mut params = authority_params();
         if let Some(now) = now {
@@ -128,8 +126,7 @@ impl Authority {
         Ok((authority, pair))
     }
 
-    /// Reads the certificate authority from `tls.crt` and `tls.key` in `dir`, the names in a mounted Secret. Fails as
-    /// [`Authority::of`] does, or if a file can't be read.
+    /// Reads `tls.crt` and `tls.key` in `dir`, as in a mounted Secret, and checks them as [`Authority::of`] does.
     pub fn read(dir: &Path) -> Result<Self, Error> {
         let read = |name: &str| {
             let path = dir.join(name);
@@ -177,6 +174,7 @@ impl Authority {
         self.sign_params(&params)
     }
 
+    /// Generates a private key, and issues a certificate with these `params` for it.
     fn sign_params(&self, params: &CertificateParams) -> Result<Pair, Error> {
         let key = KeyPair::generate()?;
         Ok(Pair {
@@ -238,8 +236,8 @@ impl Dev {
         })
     }
 
-    /// Returns the certificate authority that is stored in `dir`, and creates it at the first call. Processes that
-    /// trust it then also do so after a restart.
+    /// Loads the development CA from `dir`, after creating and saving one that never expires if there is none.
+    /// Processes that trust it then also do so after a restart.
     pub fn kept(dir: &Path) -> Result<Self, Error> {
         if !dir.join("tls.crt").exists() {
             let (_, pair) = Authority::create(None)?;
@@ -251,8 +249,7 @@ impl Dev {
         })
     }
 
-    /// Issues a certificate for the core or gateway with this identity. An existing one is replaced, which is how a
-    /// certificate is rotated.
+    /// Issues a certificate for the core or gateway with this identity. It replaces, and so rotates, an existing one.
     pub fn issue(&self, identity: &PeerIdentity) -> Result<Files, Error> {
         self.sign_and_write(identity, &leaf_params(identity)?)
     }
@@ -265,6 +262,8 @@ impl Dev {
         self.sign_and_write(identity, &params)
     }
 
+    /// Issues a certificate from this development CA, and writes it with its key and the CA's certificate to
+    /// `<dir>/<fleet>/<role>[-<pod>]/`. Returns the paths of the three files.
     fn sign_and_write(
         &self,
         identity: &PeerIdentity,

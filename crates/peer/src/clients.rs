@@ -32,6 +32,8 @@ impl ClientCertVerifier for Anyone {
         &[]
     }
 
+    /// Accepts any certificate, because the trusted CA depends on the endpoint, which the TLS handshake doesn't know.
+    /// The endpoint's `mtls` entry verifies the chain for each request. Ownership of the key is still checked by TLS.
     fn verify_client_cert(
         &self,
         _end_entity: &CertificateDer<'_>,
@@ -44,8 +46,7 @@ impl ClientCertVerifier for Anyone {
     checks_proof!(0);
 }
 
-/// Maximum length, in bytes, of the header in which a proxy forwards a client's certificate. Three certificates in
-/// PEM with escapes fit.
+/// Maximum length, in bytes, of a proxy's header with client certificates. Three in PEM with escapes fit.
 const MAX_HEADER: usize = 32 * 1_024;
 
 /// Returns the client certificates that a trusted proxy has written into a header: one in the form of RFC 9440, or

@@ -28,12 +28,10 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const MIN_BACKOFF: Duration = Duration::from_millis(25);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Interval at which a connection to another core or gateway is pinged, and the time for the response. A peer that
-/// vanishes without closing the connection is noticed within twice this time.
+/// Interval and timeout of pings to a peer. A peer that vanishes silently is noticed within twice this time.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
 
-/// Host name for the TLS library, which requires one. It is neither checked nor sent, because peers are known by
-/// their certificates.
+/// Host name that the TLS library requires. It is neither checked nor sent: peers are known by their certificates.
 const SERVER_NAME: &str = "peer.zen-fabric.invalid";
 
 /// Reason why this process has no connection to another core or gateway. No data was sent.
@@ -102,8 +100,7 @@ fn endpoint() -> Endpoint {
         .keep_alive_while_idle(true)
 }
 
-/// Opens one connection to the expected core or gateway, for gRPC. When the connection ends, the channel can't be
-/// used any more.
+/// Opens one gRPC connection to the expected core or gateway. The channel can't be used after the connection ends.
 pub async fn dial(
     address: &str,
     credentials: &Credentials,
@@ -124,8 +121,7 @@ pub async fn dial(
     })
 }
 
-/// Creates a gRPC channel to another core or gateway. It connects at its first use, and again whenever the
-/// connection is lost.
+/// Creates a gRPC channel to another core or gateway. It connects at its first use, and reconnects when needed.
 #[must_use]
 pub fn connect(address: &str, credentials: &Arc<Credentials>, expected: &Expected) -> Channel {
     let target = Arc::new((

@@ -10,8 +10,7 @@ pub fn ends(certificate: &CertificateDer<'_>) -> Option<i64> {
     Some(certificate.validity().not_after.timestamp())
 }
 
-/// Returns the earliest expiry in a certificate chain, in seconds since the Unix epoch. From then on, the chain is
-/// refused.
+/// Returns the earliest expiry in a certificate chain, in Unix seconds. From then on, the chain is refused.
 #[must_use]
 pub fn earliest<'c>(chain: impl IntoIterator<Item = &'c CertificateDer<'c>>) -> Option<i64> {
     chain.into_iter().filter_map(ends).min()

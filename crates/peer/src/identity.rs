@@ -24,11 +24,9 @@ pub enum Role {
 pub struct PeerIdentity {
     pub fleet: Arc<str>,
     pub role: Role,
-    /// Name of the Pod to which the certificate belongs. `None`: the certificate is valid for every Pod of this
-    /// role.
+    /// Name of the Pod to which the certificate belongs. `None`: it is valid for every Pod of this role.
     pub pod: Option<Arc<str>>,
-    /// Region whose certificate authority has issued the certificate. `None`: the authority of this process's own
-    /// fleet has issued it.
+    /// Region whose CA has issued the certificate. `None`: the CA of this process's own fleet has.
     pub region: Option<Arc<str>>,
 }
 
@@ -43,8 +41,7 @@ pub struct Expected {
     pub roles: Vec<Role>,
     /// Name of the only Pod that may be at the other end of the connection. `None`: it may be any Pod.
     pub pod: Option<Arc<str>>,
-    /// Regions whose gateways are accepted, whatever the names of their fleets. `None`: only the fleet of this
-    /// process.
+    /// Regions whose gateways are accepted, whatever the names of their fleets. `None`: only this process's fleet.
     pub regions: Option<Arc<[Region]>>,
 }
 
@@ -91,8 +88,7 @@ impl PeerIdentity {
         Ok(identity)
     }
 
-    /// Returns the identity of a core or gateway from the URIs of its certificate. There must be exactly one. URIs
-    /// of other schemes are ignored.
+    /// Returns the identity in a certificate's only `spiffe://` URI. URIs of other schemes are ignored.
     ///
     /// # Errors
     /// The certificate has no such URI, more than one, or an invalid one. The error holds the text that was found,
@@ -179,6 +175,7 @@ impl Expected {
         }
     }
 
+    /// Creates a rule that accepts a peer of this role, unless its certificate names another Pod than `pod`.
     #[must_use]
     pub fn pod(role: Role, pod: &str) -> Self {
         Self {
@@ -187,7 +184,8 @@ impl Expected {
         }
     }
 
-    /// Returns whether this rule still trusts each region's certificate authority that the rule `previous` trusted.
+    /// Returns whether every CA that `previous` trusted is still trusted. `regions: None` trusts only this fleet's own
+    /// CA, and `Some` only those of the listed regions, so a switch between the two withdraws trust.
     pub(super) fn trusts_all_of(&self, previous: &Self) -> bool {
         match (&previous.regions, &self.regions) {
             (Some(previous), Some(current)) => region::still_trusted(previous, current),
@@ -196,9 +194,9 @@ impl Expected {
         }
     }
 
-    /// Checks whether `peer` is one of the peers that this process of `fleet` expects. If the peer's certificate
-    /// names no Pod, only its fleet and role must be right. Its region isn't checked here, because the authority
-    /// that issued the certificate has proved it before.
+    /// Checks the fleet, role and Pod in a peer's certificate, whose chain TLS has verified. A certificate without a
+    /// Pod matches any Pod. With `regions`, the fleet is skipped on purpose: each region names its fleet as it likes,
+    /// and TLS then trusts only the CAs of those regions, so the issuing CA identifies the peer's region.
     pub fn check(&self, fleet: &str, peer: &PeerIdentity) -> Result<(), Mismatch> {
         if self.regions.is_none() && *peer.fleet != *fleet {
             return Err(Mismatch::Fleet);

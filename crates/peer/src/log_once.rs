@@ -19,8 +19,7 @@ impl<R> Default for LogOnce<R> {
 }
 
 impl<R: Ord> LogOnce<R> {
-    /// Returns whether to log that the peer was refused for this reason. That is so the first time, unless 1,024
-    /// pairs of a peer and a reason were logged before.
+    /// Returns whether this pair of peer and reason is new and so is logged. After 1,024 pairs, none is.
     pub fn first(&self, peer: &str, reason: R) -> bool {
         let mut logged = self.0.lock();
         logged.len() < MAX_LOGGED && logged.insert((peer.to_owned(), reason))

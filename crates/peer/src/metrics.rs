@@ -6,7 +6,6 @@ use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 
 use super::refusal::Reason;
 
-/// Prometheus metrics of the connections between this process and other cores and gateways.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     pub(super) accepted: IntCounter,
@@ -20,7 +19,6 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Creates the metrics of connections between cores and gateways, and registers them.
     pub fn register(registry: &Registry) -> prometheus::Result<Self> {
         let counters = |name, help, label| {
             let counters = IntCounterVec::new(Opts::new(name, help), &[label])?;

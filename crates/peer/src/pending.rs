@@ -1,5 +1,4 @@
-//! Keeps track of TLS handshakes with peers, and chooses the one that must end to make room for a new one. Does no
-//! I/O.
+//! Tracks TLS handshakes with peers, and chooses the one that must end to make room for a new one. Does no I/O.
 //!
 //! The address that has the most handshakes loses its oldest one. So one address crowds out nobody
 //! but itself, and a connection that has long said nothing ends before one that has just come.
@@ -33,9 +32,8 @@ impl<T> PendingHandshakes<T> {
         self.handshakes.retain(|(_, handle)| !matches(handle));
     }
 
-    /// Removes and returns the TLS handshake that must end to make room for a new one from the address `newcomer`.
-    /// The address with the most handshakes loses its oldest one; the new one counts too. If several addresses have
-    /// equally many, the oldest handshake of all of them ends.
+    /// Removes and returns the handshake that must end to make room for one from `newcomer`: the oldest of the address
+    /// with the most, counting the new one. Among addresses with equally many, the oldest handshake ends.
     pub(super) fn evict_for(&mut self, newcomer: IpAddr) -> Option<(IpAddr, T)> {
         let mut counts: BTreeMap<IpAddr, usize> = BTreeMap::from([(newcomer, 1)]);
         for (address, _) in &self.handshakes {

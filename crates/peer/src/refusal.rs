@@ -1,5 +1,4 @@
-//! Reasons why a connection between two processes of the project is refused. They are few, so that they can be
-//! labels of metrics.
+//! Reasons why a connection between cores and gateways is refused. They are few, so they can be labels of metrics.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -37,8 +36,7 @@ with_names! {
         RefusedByPeer = "refused_by_peer",
         /// The TLS handshake with the peer took too long.
         Slow = "slow",
-        /// Too many peers are connected. Or too many TLS handshakes were in progress, and the peer's address had
-        /// the most of them.
+        /// Too many peers are connected, or too many handshakes were in progress and this address had the most.
         Crowded = "crowded",
         /// The connection to the peer could not be made, or was interrupted.
         Unreachable = "no_connection",

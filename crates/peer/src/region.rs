@@ -1,5 +1,4 @@
-//! Certificate authorities of other regions. Each region has its own, by which the region's gateways are
-//! recognised.
+//! Certificate authorities of other regions. Each region has its own, by which its gateways are recognised.
 
 use std::{fmt, path::Path, sync::Arc};
 
@@ -61,8 +60,7 @@ pub(super) fn roots(regions: &[Region]) -> Arc<RootCertStore> {
     Arc::new(anchors.cloned().collect())
 }
 
-/// Returns the pairs of regions that share a certificate authority. A gateway of one could then pose as a gateway
-/// of the other.
+/// Returns the pairs of regions that share a CA. A gateway of one could then pose as a gateway of the other.
 pub fn pairs_sharing_ca(regions: &[Region]) -> Vec<[Arc<str>; 2]> {
     let pairs = regions.iter().enumerate().flat_map(|(index, first)| {
         let later = regions.iter().skip(index + 1);

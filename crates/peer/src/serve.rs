@@ -1,5 +1,4 @@
-//! Accepts connections of other cores and gateways. Each of them proves its identity by a certificate before gRPC
-//! gets any of its data.
+//! Accepts connections of other cores and gateways. Each shows its certificate before gRPC gets any of its data.
 
 use core::net::{IpAddr, SocketAddr};
 use std::{
@@ -43,8 +42,7 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// Time that open gRPC streams of peers have to end by themselves when the process stops.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
-/// Interval at which a peer's connection is pinged, and the time for the response. A peer that vanishes without
-/// closing the connection is noticed within twice this time.
+/// Interval and timeout of pings to a peer. A peer that vanishes silently is noticed within twice this time.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
 
 with_defaults! {
@@ -75,6 +73,7 @@ struct Admission {
 }
 
 impl Allowed {
+    /// Creates a replaceable rule for which peers may connect. Its token closes their connections if a CA is revoked.
     #[must_use]
     pub fn new(expected: Expected) -> Self {
         Self(Arc::new(ArcSwap::from_pointee(Admission {
@@ -83,8 +82,8 @@ impl Allowed {
         })))
     }
 
-    /// Accepts only `expected` peers from here on. If a certificate authority isn't trusted any more, all open
-    /// connections end, because the authority's key may have been stolen. Honest peers reconnect at once.
+    /// Replaces the rule for which peers may connect. If the new rule drops a CA, all open connections are closed,
+    /// because the CA's key may have been stolen. Honest peers reconnect at once.
     pub fn change(&self, expected: Expected) {
         let previous = self.0.load_full();
         let keeps_trust = expected.trusts_all_of(&previous.expected);
@@ -100,8 +99,7 @@ impl Allowed {
     }
 }
 
-/// Serves gRPC `routes` until `tasks` stops, to peers that match `allowed`. Each request has the peer's
-/// [`PeerIdentity`] among its extensions.
+/// Serves gRPC `routes` to `allowed` peers until `tasks` stops. Each request has a [`PeerIdentity`] extension.
 pub fn serve(
     listener: TcpListener,
     credentials: Arc<Credentials>,
@@ -254,8 +252,7 @@ impl Acceptor {
         handshakes.pending.push(address, task);
     }
 
-    /// Makes the TLS handshake with a peer, and returns the connection with the peer's identity. `None`: it was
-    /// refused.
+    /// Makes the TLS handshake with a peer, and returns the connection with its identity. `None`: it was refused.
     async fn handshake(
         self,
         socket: TcpStream,

@@ -1,14 +1,13 @@
 //! Decides when changed certificate files are refused. While the files are replaced one after the other,
 //! certificate and key don't match for a moment, so only files that stay unusable are refused.
 
-/// Number of checks in a row, a second apart, that must find unusable certificate files before the files are
-/// refused. Replacing three files takes far less time.
+/// Failed checks in a row, a second apart, before unusable files are logged. Replacing three files takes far less.
 const CHECKS_BEFORE_REFUSAL: u32 = 3;
 
 /// Digest of the content of certificate files.
 pub type Digest = [u8; 32];
 
-/// Certificate files that were refused last, so that the same ones are logged only once.
+/// Unusable certificate files that were logged last, so that the same ones are logged only once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum RefusedFiles {
     #[default]
@@ -31,9 +30,8 @@ impl Settling {
         *self = Self::default();
     }
 
-    /// Records that a check found unusable certificate files. `digest` is the digest of their content; `None`: they
-    /// can't even be read. Returns whether to log this: after the third such check in a row, and only once for the
-    /// same content.
+    /// Records a failed reload of certificate files, with their `digest` (`None`: unreadable). Returns whether to log
+    /// it: only from the third failure in a row, since files mismatch briefly during a rotation, and once per content.
     pub fn record_unusable(&mut self, digest: Option<Digest>) -> bool {
         self.failed_checks = self.failed_checks.saturating_add(1);
         let digest = digest.map_or(RefusedFiles::Unreadable, RefusedFiles::Content);

@@ -1,5 +1,4 @@
-//! Creates the TLS configurations for connections between cores and gateways, from certificate files that are read
-//! again when they change.
+//! Creates the TLS configurations for connections between peers, from certificate files that are reloaded on change.
 
 use std::{
     io,
@@ -34,23 +33,20 @@ use super::{
 };
 use base::tasks::Tasks;
 
-/// Interval at which the certificate files for connections to peers are checked for changes. A rotated certificate
-/// is used within a second or two.
+/// Interval at which the certificate files are checked for changes. A rotated certificate is used within two seconds.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// PEM files that a core or gateway needs for connections to its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Files {
-    /// File with the certificates of all trusted certificate authorities. It has several while a new authority
-    /// replaces an old one.
+    /// File with the certificates of all trusted CAs. It has several while a new CA replaces an old one.
     pub ca: PathBuf,
     /// File with this process's certificate, followed by the intermediate certificates up to its authority.
     pub certificate: PathBuf,
     pub key: PathBuf,
 }
 
-/// Reason why the certificate files for connections to peers can't be used. Certificates that were in use before
-/// stay in use.
+/// Reason why the certificate files for connections to peers can't be used. Earlier certificates stay in use.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("read {}", path.display())]
@@ -106,8 +102,7 @@ struct KeyMaterial {
     key: PrivateKeyDer<'static>,
 }
 
-/// Certificate, key and trusted authorities of this process for connections to its peers, and metrics of these
-/// connections.
+/// Certificate, key and trusted CAs of this process for connections to its peers, and metrics of these connections.
 #[derive(Debug)]
 pub struct Credentials {
     files: Files,
@@ -139,8 +134,7 @@ impl PemContents {
         })
     }
 
-    /// Returns a digest that shows whether the certificate files have changed, whichever way they were replaced.
-    /// Only this digest is kept for the comparison, and not the key.
+    /// Returns a digest that detects any change of the files, so that the key needn't be kept for the comparison.
     fn digest(&self) -> [u8; 32] {
         let mut digest = Sha256::new();
         for content in [&self.ca, &self.certificate, &*self.key] {
@@ -150,6 +144,7 @@ impl PemContents {
         digest.finalize().into()
     }
 
+    /// Parses the CAs, the certificate chain and the key. `Error::Nobody`: the certificate has no SPIFFE identity.
     fn parse(&self, files: &Files) -> Result<KeyMaterial, Error> {
         let roots = roots(&files.ca, &self.ca)?;
         let chain = certificates(&files.certificate, &self.certificate, "certificate")?;
@@ -215,8 +210,7 @@ fn pem_error(path: &Path, what: &'static str, problem: String) -> Error {
 }
 
 impl Credentials {
-    /// Reads the certificate files for connections to peers, and registers metrics of these connections in
-    /// `registry`.
+    /// Reads the certificate files for connections to peers, and registers the metrics of these connections.
     pub async fn load(files: Files, registry: &Registry) -> Result<Arc<Self>, Error> {
         let contents = PemContents::read(&files).await?;
         let material = contents.parse(&files)?;
@@ -336,9 +330,8 @@ impl Credentials {
         self.build_client_config(material, &placeholder).map(drop)
     }
 
-    /// Returns the TLS configuration for accepting one connection from a peer that is `expected`, with the
-    /// certificates in use. After the handshake, the [`Issuer`] says which region's certificate authority issued
-    /// the peer's certificate.
+    /// Returns the TLS configuration for accepting one connection from an `expected` peer. After the handshake, the
+    /// [`Issuer`] says which region's CA issued the peer's certificate.
     pub(super) fn server_config(
         &self,
         expected: &Expected,
@@ -368,8 +361,7 @@ impl Credentials {
                     .with_single_cert(material.chain.clone(), material.key.clone_key())
             })
             .map_err(|source| self.unusable_error(source.into()))?;
-        // A resumed session would not verify the peer's certificate again, which may have expired
-        // since.
+        // A resumed session would not verify the peer's certificate again, which may have expired since.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         config.alpn_protocols = vec![b"h2".to_vec()];
@@ -404,6 +396,7 @@ impl Credentials {
         Ok(Arc::new(config))
     }
 
+    /// Builds the error for files that rustls refuses, such as a key that doesn't match its certificate.
     fn unusable_error(&self, source: Box<dyn std::error::Error + Send + Sync>) -> Error {
         Error::Refused {
             certificate: self.files.certificate.clone(),
@@ -418,6 +411,7 @@ impl Credentials {
     }
 }
 
+/// Builds the check that TLS handshakes apply to a peer's identity, from this process's fleet and `expected`.
 fn identity_check(material: &KeyMaterial, expected: &Expected) -> IdentityCheck {
     IdentityCheck {
         fleet: Arc::clone(&material.identity.fleet),

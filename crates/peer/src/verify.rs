@@ -20,8 +20,7 @@ use super::{
     refusal::{Reason, UnexpectedPeer},
 };
 
-/// Region whose certificate authority has issued a peer's certificate. It is set when the certificate was verified,
-/// and stays empty for peers of the same fleet.
+/// Cell that a handshake fills with the region whose CA issued the peer's certificate. Empty for this fleet's peers.
 pub(super) type Issuer = Arc<OnceLock<Arc<str>>>;
 
 /// Returns the identity of the core or gateway to which a certificate belongs.
@@ -70,8 +69,8 @@ pub(super) struct ClientVerifier {
 }
 
 impl ClientVerifier {
-    /// Creates the verifier for connecting peers. `roots` are the certificate authorities of this process's fleet.
-    /// `issuer` receives the region whose authority has issued the peer's certificate.
+    /// Creates the verifier for connecting peers. It trusts the CAs of the expected regions if there are any, and
+    /// otherwise only `roots`, the fleet's. The handshake later writes the name of the peer's region into `region_out`.
     pub(super) fn new(
         roots: &Arc<RootCertStore>,
         provider: &Arc<CryptoProvider>,
@@ -136,8 +135,7 @@ impl ClientCertVerifier for ClientVerifier {
     checks_proof!(provider);
 }
 
-/// Verifies the certificates of cores and gateways to which this process connects. The host name or address under
-/// which they were found doesn't matter.
+/// Verifies the certificates of the peers to which this process connects. Host names and addresses don't matter.
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
     pub(super) roots: Arc<RootCertStore>,

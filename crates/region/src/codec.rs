@@ -12,20 +12,17 @@ use ops::telemetry::context::parse_traceparent;
 /// KiB of headers whose values may take three times as many bytes when they are encoded.
 pub(super) const MAX_MESSAGE_BYTES: usize = 1_024 * 1_024;
 
-/// Size of the pieces into which an event's body is cut on its way to another region, in bytes. Between two pieces
-/// of a large body, other events can be sent.
+/// Size of the chunks of a forwarded body, in bytes. Other events can be sent between two chunks of a large body.
 const PIECE_BYTES: usize = 256 * 1_024;
 
-/// Maximum size, in bytes, of the body of an event that one region hands over to another. It is more than any
-/// journal takes, so that it is the receiving gateway's own limit that decides.
+/// Maximum size of a forwarded body, in bytes. It exceeds any journal's limit, so the receiver's own limit decides.
 pub(super) const MAX_BODY_BYTES: usize = 32 * 1_024 * 1_024;
 
 /// Maximum length, in characters, of the reason that another region gives for a refusal.
 const MAX_REASON: usize = 300;
 
-/// Event that a gateway hands over to another region. It lacks what only the gateway there can say: the UID and the
-/// spec of the Ingestor in that region, the keys by which a repeated event is recognized, and when the event was
-/// accepted.
+/// Event that a gateway forwards to another region. The gateway there adds its own Ingestor's UID and spec, the
+/// idempotency keys, and the time of acceptance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Handed {
     /// Namespace and name of the Ingestor.
@@ -34,8 +31,7 @@ pub struct Handed {
     pub event_id: Arc<str>,
     /// True if two events of this Ingestor with the same id and different bodies count as two events.
     pub apart: bool,
-    /// True if two events of this Ingestor with the same id and different bodies count as one event, because its
-    /// provider writes the body anew when it sends an event again.
+    /// True if the same id with another body is the same event, because the provider rewrites bodies on retries.
     pub rewritten: bool,
     pub traceparent: Option<Box<str>>,
     /// Headers of the request, without credentials.
@@ -65,8 +61,8 @@ pub enum Outcome {
 #[error("the message is malformed: {0}")]
 pub(super) struct Malformed(pub(super) &'static str);
 
-/// Splits an event into gRPC messages. `receiver_uptime` is the uptime in milliseconds that the receiving gateway last
-/// reported. It returns in the field `served`, so that the receiver can detect an event that was delayed too long.
+/// Splits an event into gRPC messages: a head, then chunks of the body. The receiver's last reported uptime is echoed
+/// back in `served`, so that the receiver can detect an event that was delayed too long.
 pub(super) fn split_event(
     event: &Handed,
     receiver_uptime: u64,
@@ -79,6 +75,7 @@ pub(super) fn split_event(
         namespace: event.namespace.clone(),
         name: event.name.clone(),
         event_id: event.event_id.as_ref().to_owned(),
+        // A reused id with another body is a new event if `apart`, and a duplicate if `rewritten`.
         apart: event.apart,
         rewritten: event.rewritten,
         traceparent: event.traceparent.as_deref().map(str::to_owned),
@@ -121,6 +118,7 @@ pub(super) fn decode_event(head: pb::Head, body: Bytes) -> Result<Handed, Malfor
         namespace: head.namespace,
         name: head.name,
         event_id: id.into(),
+        // A reused id with another body is a new event if `apart`, and a duplicate if `rewritten`.
         apart: head.apart,
         rewritten: head.rewritten,
         traceparent: traceparent.map(Into::into),
@@ -130,7 +128,8 @@ pub(super) fn decode_event(head: pb::Head, body: Bytes) -> Result<Handed, Malfor
     })
 }
 
-/// Decodes another region's answer to an event that was handed over.
+/// Decodes another region's answer to a forwarded event. `again` marks a duplicate that the region had stored before.
+/// The text of a `Malformed` error states the protocol rule that was broken.
 pub(super) fn decode_outcome(response: pb::HandOverResponse) -> Result<Outcome, Malformed> {
     match response.outcome {
         Some(WireOutcome::Stored(stored))
@@ -148,6 +147,7 @@ pub(super) fn decode_outcome(response: pb::HandOverResponse) -> Result<Outcome, 
     }
 }
 
+/// Encodes the answer to another region's request to store an event. `again` marks a duplicate of a stored event.
 #[must_use]
 pub(super) fn encode_outcome(outcome: Outcome) -> pb::HandOverResponse {
     let message = match outcome {

@@ -1,5 +1,4 @@
-//! Reads the regions file, which has for each region the address of its gateways, the CA of their certificates, and
-//! the region's share of the work. Does no I/O.
+//! Reads the regions file: each region's gateway address, its CA, and its share of the work. Does no I/O.
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
@@ -26,8 +25,7 @@ pub(super) struct RegionEntry {
     pub(super) address: String,
     /// PEM file with the CA of the region's certificates. A relative path begins at the folder of the regions file.
     pub(super) ca: PathBuf,
-    /// Share of the Ingestors whose events this region stores, relative to the other regions. It counts only for
-    /// Ingestors whose `placement` names no regions.
+    /// Relative share that this region gets of the Ingestors whose `placement` names no regions.
     #[serde(default = "default_weight")]
     pub(super) weight: u32,
 }
@@ -36,7 +34,8 @@ const fn default_weight() -> u32 {
     100
 }
 
-/// Parses the text of the regions file. The error says what is wrong, and what to do.
+/// Parses and validates the YAML file that lists all regions. `REGIONS` is their maximum number, `LABEL` the maximum
+/// length of a name, and `WEIGHT` the range of weights. The error says what is wrong, and what to do.
 pub(super) fn parse(text: &str, own_region: &str) -> Result<File, String> {
     let file: File = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
     if file.len() > REGIONS {

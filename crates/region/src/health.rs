@@ -16,12 +16,10 @@ pub(super) const RECOVERY_TIME: Duration = Duration::from_secs(10);
 /// Time that another region has to answer after the last byte of an event was sent to it.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Minimum speed at which an event's body must go over to another region, in bytes per second. If the region is
-/// slower, the event is stored elsewhere.
+/// Minimum speed at which a body must reach another region, in bytes per second. Otherwise it is stored elsewhere.
 const BYTES_PER_SECOND: usize = 1_024 * 1_024;
 
-/// Returns how long to wait for another region's answer to an event with a body of `length` bytes. After that, the
-/// event is stored elsewhere.
+/// Returns how long to wait for a region's answer to a body of `length` bytes before the event is stored elsewhere.
 #[must_use]
 pub(super) fn hand_over_timeout(length: usize) -> Duration {
     let seconds = u64::try_from(length / BYTES_PER_SECOND).unwrap_or_default();
@@ -39,8 +37,7 @@ pub(super) fn is_too_late(answer_age: Duration, length: usize) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RegionHealth {
     Accepting,
-    /// The region says that it takes events, but was silent a moment ago. It is asked only if no other region takes
-    /// the event.
+    /// The region takes events, but was silent a moment ago. It is asked only if no other region takes the event.
     Recovering,
     /// The region answers, and takes no events.
     Refusing,
@@ -68,9 +65,8 @@ impl HealthTracker {
         self.unanswered_since.get_or_insert(now);
     }
 
-    /// Records another region's answer to the question whether it takes events. If the region was silent after an
-    /// earlier answer, it must answer for a while before it gets events again. The first answer of all is believed
-    /// at once, because otherwise regions that are started together would wait for each other.
+    /// Records a region's answer to a probe. A region that was silent after an earlier answer must recover before it
+    /// gets events. Its very first answer counts at once, or regions that start together would wait for each other.
     pub(super) fn record_answer(&mut self, now: Instant, answer: Result<(), String>) {
         if self.last_answer.is_some() && self.is_unresponsive(now) {
             self.recovered_at = Some(now);
@@ -93,8 +89,7 @@ impl HealthTracker {
         since.is_some_and(|since| now.saturating_duration_since(since) > PROBE_TIMEOUT)
     }
 
-    /// Returns the region's health by its last probe. A region that was unresponsive is recovering for
-    /// [`RECOVERY_TIME`].
+    /// Returns the region's health by its last probe. After being unresponsive, it recovers for [`RECOVERY_TIME`].
     #[must_use]
     pub(super) fn health(&self, now: Instant) -> RegionHealth {
         match self

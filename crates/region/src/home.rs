@@ -16,9 +16,8 @@ pub(super) enum Step<'o> {
     Local,
 }
 
-/// Returns the regions that may store an event, in the order in which they are asked. If two copies of the event
-/// are wanted, the first two regions are asked, and the third only if one of them doesn't store it. `health` returns
-/// whether a region takes events; `own_region` is the name of this region.
+/// Sorts the regions of `preference_order` by health, into the order in which they are asked to store an event:
+/// accepting, then recovering, then refusing. Unresponsive remote regions are left out.
 #[must_use]
 pub(super) fn steps<'o>(
     order: &[&'o str],

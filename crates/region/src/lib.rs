@@ -1,5 +1,4 @@
-//! Hands events over to other regions, and takes events from them. It also tracks which regions there are, and
-//! whether they take events.
+//! Forwards events to other regions, and takes events from them. Tracks which regions there are, and their health.
 //!
 //! ```text
 //!  Regions::plan_placement ──▶ PlacementPlan ──▶ link ── HandOver ──▶ server ──▶ Taker: a gateway there
@@ -64,8 +63,7 @@ pub use PlacementPlan as Way;
 /// Interval at which the regions file and the CA files that it names are read again.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Returns the name of the `ConfigMap` that drains a fleet's region while it exists. It is in the namespace of the
-/// fleet's `ShardMap`.
+/// Returns the name of the `ConfigMap`, beside the fleet's `ShardMap`, that drains the fleet's region while it exists.
 #[must_use]
 pub fn drain_config_map_name(fleet: &str) -> String {
     format!("{fleet}-region-drained")
@@ -91,9 +89,8 @@ pub enum Error {
 pub struct Availability {
     /// Why the region takes no events. `None`: it takes them.
     pub refuses: Option<String>,
-    /// True if only this gateway takes no events or is about to end, so that other gateways of its region may still
-    /// take them. A gateway of another region that hears this should open a new connection, which may reach one of
-    /// those.
+    /// True if only this gateway takes no events or is about to end. A gateway of another region should then reconnect,
+    /// which may reach another gateway that still takes them.
     pub alone: bool,
 }
 
@@ -128,8 +125,7 @@ pub struct Regions {
     availability: ArcSwap<Availability>,
 }
 
-/// Content of the regions file and the CA files that it names: all regions, and for each of the others its CA, or
-/// why that can't be read.
+/// Content of the regions file, and for each other region its CA, or why that can't be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct RegionsConfig {
     file: File,
@@ -140,8 +136,7 @@ struct RegionsConfig {
 #[derive(Debug, Default)]
 struct Topology {
     config: RegionsConfig,
-    /// Order in which regions are preferred for an Ingestor whose `placement` names none. `None`: the regions file
-    /// was not read yet.
+    /// Ranks the regions for an Ingestor whose `placement` names none. `None`: the regions file wasn't read yet.
     ring: Option<Ring>,
     links: Links,
 }
@@ -180,8 +175,8 @@ fn error_chain(error: &dyn std::error::Error) -> String {
 }
 
 impl Regions {
-    /// Reads the regions file at `path`, and asks each region in it whether it takes events. So the first event
-    /// already finds the right region. `own_region` is the region of this process.
+    /// Reads the regions file at `path`, and probes each region, so that the first event already finds the right one.
+    /// Spawns a task that reloads the file. No peer may connect until `apply_config` has loaded the regions' CAs.
     pub async fn open(
         own_region: &str,
         path: PathBuf,
@@ -218,8 +213,8 @@ impl Regions {
         &self.own_region
     }
 
-    /// Records whether this region takes events. If it takes none, [`Regions::way`] prefers other regions for new
-    /// events, and the gateways of other regions are told so when they ask.
+    /// Records whether this region accepts events (`refuses` is the reason why not), and logs a change. While it
+    /// refuses, its gateway forwards events to other regions where possible, and tells other regions' probes so.
     pub fn set_availability(&self, availability: Availability) {
         let previous = self.availability.swap(Arc::new(availability.clone()));
         if previous.refuses == availability.refuses {
@@ -232,8 +227,8 @@ impl Regions {
         }
     }
 
-    /// Plans which regions store an event of the Ingestor `namespace/name`, in the order in which they are asked. If
-    /// `placement` names no regions, a hash ring ranks them.
+    /// Plans which regions are asked to store an event of the Ingestor `namespace/name`, healthy ones first. If
+    /// `placement` names no regions, a hash ring ranks them. A link is the connection to a remote region.
     #[must_use]
     pub fn plan_placement(
         &self,
@@ -268,7 +263,7 @@ impl Regions {
             Some(link) => link.unavailable_for(),
             None => (**region != *self.own_region).then_some(Duration::MAX),
         };
-        // The duration of a shortage of regions matters only for events that need several copies.
+        // `lacking` is for how long too few regions have been available, or zero. It matters only for several copies.
         let lacking = (copies > 1).then(|| {
             let outage = order.iter().filter_map(outage).collect();
             home::too_few_regions_for(order.len(), copies, outage)
@@ -294,8 +289,7 @@ impl Regions {
         );
     }
 
-    /// Reads the regions file and the CA files again, and applies changes. `last_error` is the last error that was
-    /// logged.
+    /// Reloads the regions file and the CA files, and applies changes. `last_error` is the last logged error.
     async fn reload(self: &Arc<Self>, last_error: &mut Option<String>) {
         match read_config(&self.path, &self.own_region).await {
             Ok(config) => {
@@ -315,8 +309,8 @@ impl Regions {
         }
     }
 
-    /// Applies new content of the regions file and the CA files. If a region's CA or address has changed, the new
-    /// connection is opened before the old one is given up, so that the region gets events without a pause.
+    /// Applies a changed regions file or changed CA files: lets the gateways of these regions connect, and replaces the
+    /// connections (links) to them. A new connection is probed before the old one is closed, so no events are held up.
     async fn apply_config(self: &Arc<Self>, config: RegionsConfig) {
         let previous = self.topology.load_full();
         let (links, new_links) = self.build_links(&config, &previous);
@@ -351,7 +345,8 @@ impl Regions {
         }
     }
 
-    /// Returns the connections to all other regions whose CAs are known, and those among them that are new.
+    /// Returns the connections (links) to all other regions whose CAs are known, and the new ones among them. If a CA
+    /// file can't be read, the region keeps its previous CA. Without one it gets no link, and counts as unreachable.
     fn build_links(&self, config: &RegionsConfig, before: &Topology) -> (Links, Vec<Arc<Link>>) {
         let (mut links, mut new_links) = (Links::new(), Vec::new());
         for (name, authorities) in &config.authorities {
@@ -397,7 +392,8 @@ impl Regions {
         });
     }
 
-    /// Updates the health metric of a region to which there is no link. A link does that itself.
+    /// Sets the health metric of a region without a connection (link) to unresponsive, or removes it if the region is
+    /// no longer configured. Regions with a connection are skipped, because their probes set the metric.
     fn update_unlinked_metric(&self, name: &str) {
         let topology = self.topology.load();
         if topology.links.contains_key(name) {
@@ -417,6 +413,8 @@ impl Regions {
 }
 
 impl admin::Regions for Regions {
+    /// Lists all regions for the admin API: whether each is the local one (`own`), whether it accepts events (`takes`),
+    /// and if not, `why`. For a remote region without a connection (link), the reason is its unreadable CA file.
     fn all(&self) -> Vec<admin::Region> {
         let topology = self.topology.load();
         let describe = |name: &Arc<str>| {

@@ -1,5 +1,4 @@
-//! Keeps a connection to one other region, asks the region again and again whether it takes events, and hands
-//! events over to it.
+//! Keeps a connection to one other region, probes whether the region takes events, and forwards events to it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,8 +22,7 @@ use super::{
 use base::time::Clock;
 use peer::{Credentials, Expected, Region};
 
-/// Maximum number of bytes of events that may wait for the answers of one other region. Further events are treated
-/// as if the region didn't answer.
+/// Maximum bytes of events that await one region's answers. Further events count as unanswered.
 const MAX_PENDING_BYTES: usize = 64 * 1_024 * 1_024;
 
 /// Maximum number of bytes that an event takes in memory beside its body.
@@ -59,8 +57,7 @@ pub(super) struct Link {
 struct Connection {
     /// Random number that distinguishes this connection from earlier and later ones to the region.
     id: u64,
-    /// Uptime of the other gateway when it last answered. Each event carries it, so that the gateway notices an event
-    /// that was held up in a broken connection.
+    /// Last reported uptime of the other gateway. Each event echoes it, so that the gateway notices a held-up one.
     uptime_millis: u64,
     client: pb::region_client::RegionClient<Channel>,
 }
@@ -69,8 +66,7 @@ struct Connection {
 #[derive(Debug)]
 pub(super) enum HandOverResult {
     Answered(Outcome),
-    /// The event was not handed over, for this reason: there is no connection to the region, it was lost, or the
-    /// region reports an error.
+    /// The event wasn't forwarded, for this reason: a missing or lost connection, or an error of the region.
     Failed(String),
     /// No answer of the region came in time, or too many events wait for its answers already.
     NoAnswer,
@@ -79,6 +75,7 @@ pub(super) enum HandOverResult {
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 impl Link {
+    /// Creates the client that probes one remote region and forwards events to it. The first probe connects it.
     pub(super) fn new(region: &Region, address: &str, ports: &Ports, metrics: &Metrics) -> Self {
         Self {
             region: region.clone(),
@@ -126,8 +123,9 @@ impl Link {
         self.stop.run_until_cancelled(probing).await;
     }
 
-    /// Asks the region once whether it accepts events, over a new connection if `reconnect` is set. Returns whether the
-    /// next probe should use a new connection, which may reach another of the region's gateways.
+    /// Sends one health probe (the RPC `Stand`), over a new connection if `reconnect` is set. The response has the
+    /// gateway's uptime (`served`), and its reason if it `refuses` events. Returns whether the next probe should
+    /// reconnect, which may reach another of the region's gateways.
     pub(super) async fn probe(&self, reconnect: bool) -> bool {
         let previous_health = self.health();
         self.health.lock().record_probe(self.clock.instant());
@@ -192,7 +190,8 @@ impl Link {
         })
     }
 
-    /// Hands an event over to the region, and waits until it is on a disk there.
+    /// Forwards an event to the region, waits until it is on disk there, and records metrics. `NoAnswer` means a
+    /// timeout, or that the event wasn't sent because too many bytes are in flight.
     pub(super) async fn hand_over(&self, event: &Handed) -> HandOverResult {
         let size = event.body.len().saturating_add(EVENT_OVERHEAD);
         let started_at = self.clock.instant();
@@ -232,6 +231,7 @@ impl Link {
             let Some(connection) = self.wait_for_connection(lost_id).await else {
                 break;
             };
+            // The receiver's last reported uptime is echoed back, so that it can detect an event that was held up.
             let pieces = codec::split_event(event, connection.uptime_millis);
             let mut client = connection.client;
             match client.hand_over(stream::iter(pieces)).await {

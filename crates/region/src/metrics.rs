@@ -1,5 +1,4 @@
-//! Prometheus metrics about other regions. The regions' names are labels: an operator has listed them in a file, 16
-//! at most.
+//! Prometheus metrics about other regions. Their names are labels: the regions file lists 16 at most.
 
 use prometheus::{Histogram, IntCounterVec, IntGaugeVec, Opts, Registry};
 
@@ -15,7 +14,7 @@ pub(super) struct Metrics {
     taken: IntCounterVec,
 }
 
-/// Returns the value of the label `outcome` for the result of storing an event.
+/// Returns the metric label `outcome` for a forwarded event. `again` is a duplicate that was stored before.
 fn label(outcome: &Outcome) -> &'static str {
     match outcome {
         Outcome::Stored { again: false, .. } => "stored",
@@ -26,6 +25,7 @@ fn label(outcome: &Outcome) -> &'static str {
 }
 
 impl Metrics {
+    /// Registers the metrics of regions: `add.put` registers a collector, and `add.seconds` a latency histogram.
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let add = Registrar(registry);
         let up = Opts::new(
@@ -69,6 +69,7 @@ impl Metrics {
         self.handed_over.with_label_values(&[region, outcome]).inc();
     }
 
+    /// Counts an event that `sending_region` has forwarded to this gateway, by what became of it here.
     pub(super) fn count_taken(&self, region: &str, outcome: &Outcome) {
         self.taken
             .with_label_values(&[region, label(outcome)])

@@ -21,8 +21,7 @@ pub struct RegionState {
     pub api: bool,
 }
 
-/// Since when no core has read this gateway's journal, and since when the API server hasn't answered. If either
-/// lasts too long, new events go to other regions.
+/// Start of the current outages of the cores and of the API server. A long one sends new events to other regions.
 #[derive(Debug, Default)]
 pub struct OutageTracker {
     cores_away_since: Option<Instant>,
@@ -30,15 +29,16 @@ pub struct OutageTracker {
 }
 
 impl OutageTracker {
-    /// Returns whether this region accepts events in this `state`, and if not, why. An outage of the cores or of the
-    /// API server counts only after a grace period.
+    /// Returns whether this region accepts events, with the reason in `refuses` if it doesn't. An outage of the cores
+    /// or of the API server counts only after a grace period.
     pub fn standing(&mut self, now: Instant, state: RegionState) -> Availability {
-        let cores_gone = is_away_too_long(&mut self.cores_away_since, now, state.cores);
-        let api_gone = is_away_too_long(&mut self.api_away_since, now, state.api);
+        let (cores_up, api_up, journal_full_reason) = (state.cores, state.api, state.full);
+        let cores_gone = is_away_too_long(&mut self.cores_away_since, now, cores_up);
+        let api_gone = is_away_too_long(&mut self.api_away_since, now, api_up);
         let outage = |what: &str| format!("{what} for {} s", OUTAGE_GRACE.as_secs());
         let refuses = if state.drained {
             Some("it is drained".to_owned())
-        } else if let Some(why) = state.full {
+        } else if let Some(why) = journal_full_reason {
             Some(why)
         } else if api_gone {
             Some(outage("its API has been away"))
@@ -54,7 +54,7 @@ impl OutageTracker {
     }
 }
 
-/// Returns whether the cores or the API server have been away for too long, and keeps `away_since` up to date.
+/// Returns whether the cores or the API server have been down for the grace period, and updates `down_since`.
 fn is_away_too_long(away_since: &mut Option<Instant>, now: Instant, is_present: bool) -> bool {
     if is_present {
         *away_since = None;

@@ -16,8 +16,7 @@ pub struct PlacementPlan {
     pub(super) steps: Vec<Option<Arc<Link>>>,
     /// Number of regions that are to store the event.
     pub(super) copies: usize,
-    /// For how long the wanted number of copies couldn't be stored, because too few regions take events; zero if
-    /// enough regions take them.
+    /// For how long too few regions have taken events to store the wanted copies. Zero: there are enough.
     pub lacking: Duration,
 }
 
@@ -26,9 +25,8 @@ pub struct PlacementPlan {
 pub enum Placed {
     /// This region is to store the event. `whole`: with this copy there are as many copies as there should be.
     Here { whole: bool },
-    /// Other regions have stored the event, so this region needn't. `event_id` is the id that the first of these
-    /// regions gave to the event, and `again` is true if that region had stored the same event before. `whole` is
-    /// true if there are as many copies of the event as there should be.
+    /// Other regions have stored the event, so this region needn't. `event_id` is its id in the first of them, and
+    /// `again` says that it was a duplicate there. `whole`: there are as many copies as there should be.
     There {
         event_id: Arc<str>,
         again: bool,
@@ -47,8 +45,8 @@ impl PlacementPlan {
         self.copies == 1 && matches!(self.steps.first(), Some(None))
     }
 
-    /// Hands the event over to regions in the planned order until enough copies exist. The caller stores this region's
-    /// copy afterwards, if the result is [`Placed::Here`]. `whole` in the result says that no copy is missing.
+    /// Forwards the event to regions in the planned order until enough copies exist. A step of `None` is this region,
+    /// whose copy the caller stores after [`Placed::Here`]. `whole`: no copy is missing. `again`: it was a duplicate.
     pub async fn hand_over(&self, event: &Handed) -> Placed {
         let may_store_here = self.steps.iter().any(Option::is_none);
         let (mut missing_copies, mut store_here, mut first_remote) = (self.copies, false, None);
@@ -72,8 +70,7 @@ impl PlacementPlan {
                         missing_copies = missing_copies.saturating_sub(1);
                     }
                     HandOverResult::Answered(Outcome::Conflict) => return Placed::Conflict,
-                    // The sender has waited long enough: store the event here, instead of asking another
-                    // region.
+                    // The sender has waited long enough, so the only copy that is needed is stored here.
                     HandOverResult::NoAnswer if self.copies == 1 && may_store_here => {
                         return Placed::Here { whole: true };
                     }

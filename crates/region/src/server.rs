@@ -1,5 +1,4 @@
-//! Serves gateways of other regions: tells them whether this region takes events, and stores the events that they
-//! hand over.
+//! Serves gateways of other regions: answers their health probes, and stores the events that they forward.
 
 use std::{
     sync::Arc,
@@ -21,8 +20,7 @@ use peer::PeerIdentity;
 /// Maximum number of bytes of events that may be on their way from other regions into the journal.
 const MAX_INCOMING_BYTES: usize = 64 * 1_024 * 1_024;
 
-/// Maximum time for an event of another region to arrive completely. The gateway that sends it stops waiting for an
-/// answer before this time is over.
+/// Maximum time for an event of another region to arrive completely. Its sender gives up before this time is over.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(40);
 
 #[derive(Debug)]
@@ -42,7 +40,7 @@ struct ReceivedEvent {
     _reservation: OwnedSemaphorePermit,
 }
 
-/// Returns the gRPC service at which other regions hand events over to this one.
+/// Returns the gRPC service that answers other regions' probes, and passes their forwarded events to `event_sink`.
 pub(super) fn routes(regions: Arc<Regions>, taker: Arc<dyn Taker>) -> Routes {
     let handler = RegionService {
         started_at: regions.ports.clock.instant(),
@@ -72,8 +70,7 @@ impl RegionService {
         now.saturating_duration_since(self.started_at)
     }
 
-    /// Receives an event from its messages, and reserves memory for it. `head.served` is this gateway's uptime as the
-    /// sender last saw it, which shows whether the event comes after the sender's timeout.
+    /// Reassembles a forwarded event from its chunks (`Piece`s), and reserves memory for it.
     async fn receive_event(
         &self,
         mut pieces: Streaming<pb::Piece>,
@@ -88,6 +85,8 @@ impl RegionService {
         let reservation = reservation
             .map_err(|_full| Status::resource_exhausted("too many events come at once"))?;
         let body = receive_body(first.body, length, &mut pieces).await?;
+        // uptime| | `served` echoes this gateway's uptime from the sender's last probe. If more time has passed since
+        // than a probe interval plus the sender's timeout, the sender has given up on this event.
         let age = |uptime| self.uptime().saturating_sub(Duration::from_millis(uptime));
         Ok(ReceivedEvent {
             is_too_late: head
@@ -129,14 +128,14 @@ fn malformed(error: Malformed) -> Status {
 
 #[tonic::async_trait]
 impl pb::region_server::Region for RegionService {
-    /// Answers another region's probe: whether this region accepts events, and this gateway's uptime (`served`).
+    /// Answers another region's health probe. `refuses` is why this region accepts no events, `alone` says that this
+    /// concerns only this gateway, and `served` is the gateway's uptime in milliseconds.
     async fn stand(
         &self,
         request: Request<pb::StandRequest>,
     ) -> Result<Response<pb::StandResponse>, Status> {
         self.authorize_region(&request)?;
-        // This gateway's own shutdown takes precedence over the region's state, because another gateway may accept
-        // events.
+        // This gateway's own shutdown takes precedence over the region's state, since another may accept events.
         let mut availability = self.taker.standing();
         if availability.refuses.is_none() {
             let region = self.regions.availability.load_full();
@@ -151,6 +150,7 @@ impl pb::region_server::Region for RegionService {
         }))
     }
 
+    /// Receives an event that another region forwards in chunks, and stores it unless that region has timed out.
     async fn hand_over(
         &self,
         request: Request<Streaming<pb::Piece>>,

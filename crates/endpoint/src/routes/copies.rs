@@ -1,20 +1,17 @@
-//! Decides whether an endpoint accepts an event that only one region can store, although two regions should. Does
-//! no I/O.
+//! Decides whether an endpoint accepts an event that only one region can store instead of two. Does no I/O.
 
 use std::{
     sync::atomic::{AtomicBool, AtomicU64, Ordering},
     time::Duration,
 };
 
-/// Time for which events that two regions should store are refused while only one region accepts them. The other
-/// region may soon be back, and senders repeat refused requests. After that time, an event in one region is better
-/// than none.
+/// Time for which events that need two regions are refused while only one accepts them. The other may soon be back, and
+/// senders retry. After that, an event in one region is better than none.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub struct Copies {
-    /// Time since when only one region has stored the endpoint's events instead of two, in milliseconds of the
-    /// gateway's uptime plus 1. 0: two regions store them.
+    /// Uptime, in milliseconds plus 1, since which only one region has stored the events. 0: two regions store them.
     shortage_start: AtomicU64,
     /// True if events are accepted although only one region stores them instead of two.
     is_single: AtomicBool,
@@ -27,20 +24,19 @@ impl Copies {
         self.is_single.load(Ordering::Relaxed)
     }
 
-    /// Records that two regions store the endpoint's last event. Returns true if the event before it was accepted
-    /// although only one region stored it.
+    /// Records that two regions store the endpoint's last event. Returns true if the previous one had a single copy.
     pub fn record_two_copies(&self) -> bool {
         self.shortage_start.store(0, Ordering::Relaxed);
         self.is_single.swap(false, Ordering::Relaxed)
     }
 
-    /// Decides about an event that only one of two regions can store. `known_shortage` is for how long the gateway
-    /// has known that a region is missing. Returns `None` to refuse the event, or else whether it is the first one
-    /// that is accepted with a single copy.
+    /// Decides about an event that needs two regions while only one is available. Returns `None` (refuse) until the
+    /// outage has lasted for `GRACE_PERIOD`. Then returns `Some` (accept), with `true` for the first such event.
+    /// `region_missing_for` is the outage's duration by the health probes, which may have seen it earlier.
     pub fn admit_single_copy(&self, now: Duration, known_shortage: Duration) -> Option<bool> {
         let now = u64::try_from(now.as_millis()).unwrap_or(u64::MAX - 1);
         let order = Ordering::Relaxed;
-        // The start of the shortage is stored as milliseconds plus 1, because 0 means that there is no shortage.
+        // The outage's start is stored as milliseconds of uptime plus 1, because 0 means that there is no outage.
         let began = self
             .shortage_start
             .compare_exchange(0, now + 1, order, order);

@@ -104,8 +104,7 @@ impl Endpoint {
         })
     }
 
-    /// Returns whether the endpoint accepts a media type. Parameters don't count. If JSON is accepted, so are the
-    /// older names of its media type.
+    /// Returns whether the endpoint accepts a media type, whatever its parameters. JSON includes its older type names.
     #[must_use]
     pub fn accepts(&self, content_type: &str) -> bool {
         let Some(essence) = media::essence(content_type) else {
@@ -146,15 +145,13 @@ fn invalid_field(field: &str, why: &dyn std::fmt::Display) -> InvalidEndpoint {
     }
 }
 
-/// Media types of `CloudEvents`, such as those that a Destination sends. Endpoints that accept JSON accept them,
-/// too.
+/// Media types of `CloudEvents`, such as a Destination sends. Endpoints that accept JSON accept them, too.
 const CLOUD_EVENTS: [&str; 2] = [
     "application/cloudevents+json",
     "application/cloudevents-batch+json",
 ];
 
-/// Reads from the Ingestor how repeated deliveries are recognized. The header with the delivery's id can't be one
-/// of the `hidden` headers, which contain credentials.
+/// Builds the endpoint's idempotency settings, by which repeated deliveries are recognized.
 fn replay_policy(
     webhook: &Webhook,
     hidden: &[HeaderName],
@@ -163,7 +160,7 @@ fn replay_policy(
     let idempotency = &webhook.idempotency;
     let window = duration::parse_within(&idempotency.window, &duration::IDEMPOTENCY_WINDOW)
         .map_err(|error| invalid_field("idempotency.window", &error))?;
-    // The window covers a signature's whole lifetime. Otherwise a replayed request could pass as a new event.
+    // The window covers the seconds for which a signature is valid (`lasts`), or a replay could pass as a new event.
     let lifetimes = schemes(&webhook.auth).map(|(scheme, auth)| scheme.lasts(auth));
     let window = window.max(Duration::from_secs(
         lifetimes.max().unwrap_or_default().into(),
@@ -181,7 +178,7 @@ fn replay_policy(
     })
 }
 
-/// Returns the HTTP status of the response to an accepted event.
+/// Returns the HTTP status for an accepted event: the Ingestor's `response.status`, adapted to the provider.
 fn accepted_status(status: u16, provider: Habits) -> Result<StatusCode, InvalidEndpoint> {
     match status {
         200 => Ok(StatusCode::OK),

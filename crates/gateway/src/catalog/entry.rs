@@ -51,6 +51,8 @@ pub(super) struct Entry {
 }
 
 impl Entry {
+    /// Creates the catalog entry of an Ingestor, which resumes with the spec that the journal has stored (`in_force`).
+    /// The empty `path` and the `Err` in `endpoint` are placeholders that `set_ingestor` replaces.
     pub(super) fn new(uid: IngestorUid, found: Found) -> Self {
         let mut entry = Self {
             uid,
@@ -123,8 +125,9 @@ impl Entry {
         self.ingestor.spec.source.in_cluster().is_some()
     }
 
-    /// Returns the Ingestor's decision spec if it is new and valid, and so must be written to the journal. Only one
-    /// write runs at a time, so that the last text written is the newest.
+    /// Marks the Ingestor's decision spec (its mapping and filter rules) as pending, and returns the text to write to
+    /// the journal. `None`: the spec is unchanged or invalid, the webhook settings are invalid, or a write is still
+    /// running. Only one write runs at a time, so that the last text written is the newest.
     pub(super) fn spec_to_store(&mut self, namespace_uid: &str) -> Option<Arc<str>> {
         if self.pending_spec.is_some() || (self.endpoint.is_err() && !self.has_cluster_source()) {
             return None;
@@ -139,15 +142,16 @@ impl Entry {
         Some(text.into())
     }
 
-    /// Compiles and lints a decision spec, and returns its text. `None`: it is in force already.
+    /// Compiles and lints a decision spec (an Ingestor's mapping and filter rules). Returns its text if it is new, and
+    /// `Ok(None)` if it equals the active spec.
     fn check_spec(&self, spec: DecisionSpec) -> Result<Option<String>, Refusal> {
         let text = spec.to_text();
         let text = text.map_err(|error| Refusal::Configuration(error.to_string()))?;
         if self.is_in_force(&text) {
             return Ok(None);
         }
-        // A spec that an earlier release has put in force (with `dialect` 0) isn't linted again. Otherwise an upgrade
-        // alone could make the gateway refuse it.
+        // `dialect` is the version of the rules' semantics, and 0 that of the first releases. A spec that is active
+        // with version 0 isn't linted again, because an upgrade alone must not make the gateway refuse it.
         let earlier_dialect = DecisionSpec {
             dialect: 0,
             ..spec.clone()
@@ -173,7 +177,8 @@ impl Entry {
         in_force.is_some_and(|spec| spec.digest == SpecDigest::of(spec_text))
     }
 
-    /// Puts the pending decision spec in force if the journal has stored it. Otherwise it will be written again.
+    /// Activates the pending decision spec (the Ingestor's mapping and filter rules) if the journal has stored it.
+    /// After a failed write the pending spec is dropped, so that the catalog's next reconcile starts a new write.
     pub(super) fn record_stored_spec(&mut self, stored_digest: Option<SpecDigest>) {
         let pending = self.pending_spec.take();
         if let Some(spec) = pending.filter(|spec| stored_digest == Some(spec.digest)) {
@@ -181,8 +186,8 @@ impl Entry {
         }
     }
 
-    /// Computes the route to the Ingestor's endpoint, and the facts that a core writes into its status. Returns the
-    /// facts if they have changed.
+    /// Recomputes the Ingestor's route, and its status data (`Facts`), which a core writes into the Ingestor's status.
+    /// Returns that data if it has changed.
     pub(super) fn rebuild(
         &mut self,
         owns_path: bool,
@@ -190,6 +195,8 @@ impl Entry {
         context: EndpointInfo<'_>,
         tenant: &Arc<Tenant>,
     ) -> Option<Facts> {
+        // `refused`: why the spec is invalid. `share_full`: the Ingestor's journal quota is used up. `single`: only one
+        // of two regions stores its events. `writes_held`: why the core has paused writing its Observations.
         let mut facts = Facts {
             endpoint: owns_path.then(|| format!("{}{}", context.public_url, self.path)),
             refused: self.spec_refusal.clone(),
@@ -248,9 +255,9 @@ impl Entry {
         changed.then_some(facts)
     }
 
-    /// Returns the endpoint's state (open or closed), and whether all objects with keys that `auth` references have
-    /// been read. An open endpoint uses every `auth` entry with usable keys. Problems with the keys are written to
-    /// `facts`.
+    /// Builds the endpoint's state: open with a verifier for each usable `auth` entry, or closed for now (`NotInSync`)
+    /// or until its keys or spec are fixed (`Closed`). Also returns whether all referenced Secrets, `ConfigMap`s and
+    /// URLs have been read. Problems with keys are added to `status`.
     fn route_state(
         &self,
         endpoint: &Endpoint,
@@ -261,6 +268,7 @@ impl Entry {
     ) -> (State, bool) {
         let (mut verifiers, mut unusable_auth) = (Vec::new(), UnusableAuth::default());
         let (mut secret_faults, mut all_keys_read) = (Vec::new(), true);
+        // `remembered` is the idempotency window, in seconds.
         let context = EndpointInfo {
             namespace: &endpoint.namespace,
             remembered: Some(endpoint.replay.window.as_secs()),
@@ -326,14 +334,15 @@ enum NoVerifier {
     Configuration(String),
 }
 
-/// Creates the verifier of requests for one entry of an endpoint's `auth`. Also returns how many values of its
-/// Secret are unused, and a text that says which values are keys, if the Secret has several.
+/// Creates the verifier for one `auth` entry from the cached Secret, `ConfigMap` or URL with its keys. Also returns two
+/// notes for the Ingestor's status: how many of the Secret's values are unused, and which of several are keys.
 fn build_verifier(
     context: EndpointInfo<'_>,
     auth: &Auth,
     key_objects: &AllKeyObjects,
 ) -> Result<(Verifier, Option<Unused>, Option<String>), NoVerifier> {
     let Some((kind, name)) = key_source(auth) else {
+        // This entry references no keys, so its verifier is built from an empty list.
         return Verifier::at(context, auth, &[])
             .map(|verifier| (verifier, None, None))
             .map_err(|error| NoVerifier::Configuration(error.to_string()));
@@ -344,6 +353,7 @@ fn build_verifier(
         None => return Err(NoVerifier::Unread),
         Some(SecretRead::Missing) => return Err(fault(KeyFault::Missing)),
         Some(SecretRead::Forbidden) => return Err(fault(KeyFault::Forbidden)),
+        // `Away`: the keys couldn't be fetched from their URL.
         Some(SecretRead::Away(why)) => return Err(fault(KeyFault::Unfit(why.clone()))),
         Some(SecretRead::Values(values)) => values,
     };
@@ -378,7 +388,8 @@ enum KeyFault {
     Unfit(String),
 }
 
-/// Describes a fault of an object with keys for the Ingestor's status.
+/// Converts the reason why a Secret, `ConfigMap` or URL gives no verification keys to its form in the Ingestor's
+/// status. `MAY_READ` is a hint on the missing RBAC binding.
 fn secret_state(kind: KeySource, name: &str, fault: KeyFault) -> SecretState {
     let name = name.to_owned();
     let why = match (kind, fault) {
@@ -402,8 +413,8 @@ fn secret_state(kind: KeySource, name: &str, fault: KeyFault) -> SecretState {
     SecretState::NoKeys { why }
 }
 
-/// Returns what the gateway needs of a decision spec: its digest, and data to predict the names of the Ingestor's
-/// Observations. That data is missing if `text` can't be parsed.
+/// Summarizes a decision spec (an Ingestor's mapping and filter rules, as JSON). `named` says that each event gives one
+/// Observation whose name can be predicted from the Ingestor's `identity`. Both are unset if `text` is invalid.
 fn spec_from_text(digest: SpecDigest, text: &str) -> Spec {
     let parsed: Option<DecisionSpec> = serde_json::from_str(text).ok();
     let is_named =

@@ -12,8 +12,7 @@ use base::{IngestorUid, SpecDigest};
 use endpoint::{routes::Table, tenant::Tenant};
 use journal::{SpecText, facts::Facts};
 
-/// Input of the gateway's catalog of Ingestors: a change that a Kubernetes watch has reported, or an answer of the
-/// journal.
+/// Input of the gateway's catalog: a change that a Kubernetes watch has reported, or an answer of the journal.
 #[expect(
     clippy::large_enum_variant,
     reason = "lives for a moment, on its way through a short queue"
@@ -40,8 +39,7 @@ pub enum Input {
     ConfigMap(Name, SecretRead),
     /// All `ConfigMap`s of a namespace were read. `ConfigMap`s that are absent from this list don't exist.
     ConfigMapsListed(String, BTreeMap<String, SecretRead>),
-    /// Keys were fetched from a URL, or could not be fetched. The name consists of the URL and the namespace of the
-    /// Ingestors that reference it.
+    /// Keys were fetched from a URL, or could not be. The name is the referencing Ingestors' namespace and the URL.
     Url(Name, SecretRead),
     /// The API server refuses the gateway's watch of Secrets or `ConfigMap`s.
     SecretsForbidden(WatchKey),
@@ -51,8 +49,7 @@ pub enum Input {
         /// Digest of the stored rules for events. `None`: the journal failed to store them.
         put: Option<SpecDigest>,
     },
-    /// The journal failed to remove the data of a deleted Ingestor ([`Action::Forget`]), and the next attempt is
-    /// due.
+    /// The journal failed to remove a deleted Ingestor's data ([`Action::Forget`]), and the next attempt is due.
     NotForgotten {
         ingestor: IngestorUid,
         /// Number of failed attempts to remove the Ingestor's data. The wait before the next one grows with it.
@@ -78,8 +75,7 @@ pub struct Listing {
     pub unreadable: Vec<Unreadable>,
 }
 
-/// An Ingestor that can't be parsed, because another release wrote it. It still exists: its endpoint and its data
-/// in the journal stay as they are.
+/// An Ingestor that another release wrote and this one can't parse. Its endpoint and its journal data stay as they are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unreadable {
     /// Namespace and name of the Ingestor. If a new Ingestor with this name appears, this one was deleted.
@@ -91,8 +87,7 @@ pub struct Unreadable {
 #[derive(Debug)]
 pub struct Found {
     pub ingestor: Ingestor,
-    /// Newest decision spec that the journal has stored. A restarted gateway continues with it, and doesn't store
-    /// it again. `None`: the journal has none.
+    /// Newest decision spec in the journal, if any. A restarted gateway continues with it without storing it again.
     pub in_force: Option<SpecText>,
 }
 
@@ -113,17 +108,14 @@ pub enum Action {
     },
 }
 
-/// Steps that the gateway must take after Ingestors, namespaces or keys have changed, such as to use a new routing
-/// table.
+/// Steps that the gateway must take after Ingestors, namespaces or keys have changed.
 #[derive(Debug, Default)]
 pub struct Settled {
     /// Calls to the journal, in the order in which they must be made.
     pub actions: Vec<Action>,
-    /// Ingestors whose state has changed. Cores write the state into the Ingestor's status. `None`: the Ingestor
-    /// was deleted.
+    /// Changed states of Ingestors, which cores write into their statuses. `None`: the Ingestor was deleted.
     pub facts: Vec<(IngestorUid, Option<Facts>)>,
-    /// Ingestors whose events come from inside the cluster, with the tenant whose limits apply. `None`: the
-    /// Ingestor has no such source, or was deleted.
+    /// Tenant whose limits apply to each Ingestor's in-cluster source. `None`: it has no such source, or was deleted.
     pub sources: Vec<(IngestorUid, Option<Arc<Tenant>>)>,
     /// New routing table with the paths of all endpoints. `None`: no route has changed.
     pub table: Option<Table>,

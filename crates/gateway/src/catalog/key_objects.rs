@@ -1,12 +1,11 @@
-//! Keeps the objects with keys that Ingestors reference (Secrets, `ConfigMap`s and URLs), as far as the gateway has
-//! read them.
+//! Caches the Secrets, `ConfigMap`s and URLs with the verification keys that Ingestors reference.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::Name;
 use crate::secrets::{KeySource, References, SecretRead, WatchKey};
 
-/// Objects of one kind, such as Secrets, that hold keys.
+/// Cached verification keys of one kind of source: Secrets, `ConfigMap`s or URLs.
 #[derive(Debug)]
 pub(super) struct KeyObjects {
     pub(super) references: References,
@@ -28,6 +27,7 @@ impl Default for AllKeyObjects {
 }
 
 impl AllKeyObjects {
+    /// Returns the cached verification keys of one kind of source.
     pub(super) const fn get(&self, kind: KeySource) -> &KeyObjects {
         let [secrets, config_maps, urls] = &self.0;
         match kind {
@@ -48,6 +48,7 @@ impl AllKeyObjects {
 }
 
 impl KeyObjects {
+    /// Creates an empty cache for the Secrets, `ConfigMap`s or URLs (by `kind`) that hold verification keys.
     fn new(kind: KeySource) -> Self {
         Self {
             references: References::new(kind),
@@ -57,16 +58,21 @@ impl KeyObjects {
         }
     }
 
+    /// Records that an Ingestor takes verification keys from this Secret, `ConfigMap` or URL.
     pub(super) fn add_reference(&mut self, object: Name, ingestor: &str) {
-        self.references.add(&object.0, &object.1, ingestor);
+        let (namespace, name) = &object;
+        self.references.add(namespace, name, ingestor);
         if !self.contents.contains_key(&object) {
             self.unread.insert(object.clone());
         }
         self.changed_references.insert(object);
     }
 
+    /// Records that an Ingestor no longer takes verification keys from this Secret, `ConfigMap` or URL.
     pub(super) fn remove_reference(&mut self, object: Name, ingestor: &str) {
-        if self.references.remove(&object.0, &object.1, ingestor) {
+        let (namespace, name) = &object;
+        let was_last_reference = self.references.remove(namespace, name, ingestor);
+        if was_last_reference {
             self.unread.remove(&object);
         }
         self.changed_references.insert(object);
@@ -76,7 +82,7 @@ impl KeyObjects {
         self.references.users(namespace, name).next().is_some()
     }
 
-    /// Stores the content of an object, if Ingestors reference it. Returns these Ingestors.
+    /// Caches the keys in a Secret, `ConfigMap` or URL if Ingestors reference it. Returns the names of these Ingestors.
     pub(super) fn put(&mut self, name: Name, content: SecretRead) -> Vec<Name> {
         let (namespace, object) = &name;
         let users = self.references.users(namespace, object).cloned();
@@ -91,30 +97,30 @@ impl KeyObjects {
         users
     }
 
-    /// Stores the content of all objects with keys in a namespace, such as its Secrets, and returns the Ingestors
-    /// that reference them. Objects that are absent from the list don't exist.
+    /// Replaces the cached Secrets or `ConfigMap`s of a namespace by a full list from the API server. A referenced
+    /// object that isn't listed is cached as missing. Returns the (namespace, name) of each referencing Ingestor.
     pub(super) fn list(
         &mut self,
         namespace: &str,
         mut listed: BTreeMap<String, SecretRead>,
     ) -> Vec<Name> {
-        // Stale values of unreferenced objects must not remain for an Ingestor that references them again.
+        // Evicts objects that just lost their last reference, so that a later reference can't find outdated keys.
         for name @ (object_namespace, _) in &self.changed_references {
             if object_namespace == namespace && !self.is_referenced(name) {
                 self.contents.remove(name);
             }
         }
-        let names = self.references.of_namespace(namespace);
-        let names: Vec<_> = names.cloned().collect();
-        let users = names.into_iter().flat_map(|name| {
+        let names: Vec<_> = self.references.of_namespace(namespace).cloned().collect();
+        let mut users = Vec::new();
+        for name in names {
             let read = listed.remove(&name).unwrap_or(SecretRead::Missing);
-            self.put((namespace.to_owned(), name), read)
-        });
-        users.collect()
+            users.extend(self.put((namespace.to_owned(), name), read));
+        }
+        users
     }
 
-    /// Records that the API server refuses a watch of Secrets or `ConfigMap`s, and returns the Ingestors that lack an
-    /// object because of it. A refused watch of a whole namespace is replaced by watches of single objects.
+    /// Handles a 403 for a watch of Secrets or `ConfigMap`s. A watch with a `name` marks that object as forbidden, and
+    /// returns its Ingestors. A watch of a whole namespace is replaced by one watch per object (`only_by_name`).
     pub(super) fn record_forbidden(&mut self, key: WatchKey) -> Vec<Name> {
         if let Some(object) = key.name {
             self.put((key.namespace, object), SecretRead::Forbidden)

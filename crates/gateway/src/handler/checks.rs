@@ -24,16 +24,15 @@ use endpoint::{
     routes::{Route, State},
 };
 
-/// Maximum number of bytes that are read of a refused request's body. The connection can then continue, and the
-/// sender sees the response instead of a reset.
+/// Maximum bytes that are read of a refused body, so that the connection goes on and the sender sees no reset.
 const MAX_DISCARDED: u64 = 64 * 1_024;
 
 /// Time limit for reading the body of a refused request.
 const DISCARD_TIME: Duration = Duration::from_secs(1);
 
 impl Shared {
-    /// Makes the checks of a request that don't need its body. `lookup` is the route at its path, or why there is
-    /// none.
+    /// Makes the checks that don't need the request's body. `lookup` is the route at its path, or the kind of problem:
+    /// `NotFound`, or `NotInSync` while Ingestors are still being loaded. A `Refusal` is a problem plus its route.
     pub(super) fn check_before_body(
         &self,
         head: &Parts,
@@ -52,7 +51,8 @@ impl Shared {
             if kind == Kind::NotInSync {
                 kind.because("the gateway is starting; try again")
             } else if kind == Kind::NotFound && self.watch_health.is_refused() {
-                // The endpoint may be new and still unknown here. A sender doesn't retry after a 404, so it gets a 503.
+                // The API server forbids the watch of Ingestors (`Blind`), so the endpoint may exist unseen. Senders
+                // don't retry after a 404, so they get a 503.
                 Kind::Blind.because("the gateway can't see new endpoints at present; try again")
             } else {
                 kind.because("there is no endpoint at this path")
@@ -95,8 +95,7 @@ impl Shared {
         self.intake.check_address_limit(route, client)
     }
 
-    /// Checks the method, the client, the media type, the encoding and the declared length, and that the endpoint is
-    /// open.
+    /// Checks the method, client, media type, encoding and declared length, and that the endpoint is open.
     fn check_endpoint(
         &self,
         head: &Parts,

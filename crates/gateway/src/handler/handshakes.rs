@@ -14,9 +14,8 @@ use endpoint::{
 use verify::Request;
 
 impl Shared {
-    /// Answers a provider's validation request that comes without a signature, if the endpoint's `handshake`
-    /// expects it. The size of the header, the framing and the client's address are checked as for an event. The
-    /// method and the media type are not, because the provider chooses them.
+    /// Answers a provider's unsigned validation request, if the endpoint's `handshake` expects it. Header size, framing
+    /// and address are checked as for an event. Method and media type are not, because the provider chooses them.
     pub(super) fn answer_unsigned_handshake(
         &self,
         head: &Parts,
@@ -39,8 +38,8 @@ impl Shared {
         Some(checked.map(|()| reply).map_err(refusal))
     }
 
-    /// Answers a provider's validation request that comes in a body. If the validation request must be signed and
-    /// can't be verified, this returns `None`, and the request is refused like an event.
+    /// Answers a challenge in the body, by which a provider tests the endpoint (a handshake). `None`: the request is no
+    /// challenge, or lacks a required signature, and is handled like an event.
     pub(super) fn answer_body_handshake(
         &self,
         head: &Parts,
@@ -58,6 +57,7 @@ impl Shared {
             else {
                 return None;
             };
+            // The signature's time may be valid by the API server's clock or by this machine's.
             let mut requests = self.requests_by_clock(head, body);
             let is_signed =
                 |request: &Request<'_>| verify::verify(verifiers, security, *request).is_ok();

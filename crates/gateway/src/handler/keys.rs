@@ -1,5 +1,4 @@
-//! Gets the keys and the client's certificate that are needed to verify a request. Also carries out requests that
-//! are no events, such as to confirm a subscription.
+//! Gets the keys and the client certificate to verify a request with, and handles subscription messages.
 
 use core::net::IpAddr;
 use std::time::Duration;
@@ -19,8 +18,7 @@ use endpoint::{
 use peer::clients::{self, Chain};
 use verify::{Request, Wish};
 
-/// Size and time limits for the request that confirms a subscription, such as one of Amazon SNS. The response has
-/// some hundred bytes of XML, and must come within the time that senders wait.
+/// Limits for the request that confirms a subscription. Its response is small XML, and senders don't wait long.
 const CONFIRMATION_BOUNDS: Bounds = Bounds {
     bytes: 64 * 1_024,
     time: Duration::from_secs(8),
@@ -58,8 +56,8 @@ impl Shared {
         }
     }
 
-    /// Fetches the keys that a request needs to be verified and that no entry of `auth` has. If that fails, the
-    /// sender is asked to try again.
+    /// Fetches public keys that the request names and the endpoint's verifiers don't have yet. `lacks` returns such a
+    /// key's URL, and `learn` adds the fetched keys and says whether any is new. A failure gives a 503 (`Closed`).
     pub(super) async fn fetch_missing_keys(
         &self,
         head: &Parts,
@@ -89,8 +87,9 @@ impl Shared {
         Ok(())
     }
 
-    /// Handles a signed message about a subscription, as from Amazon SNS: confirms the subscription by requesting its
-    /// URL, or logs that it has ended. `None`: the request is no such message.
+    /// Handles a signed subscription message, as from Amazon SNS: confirms the subscription by requesting its URL
+    /// (`Wish::Visit`), or logs an unsubscription (`Wish::Ended`). `None`: the request is no such message. A failed
+    /// confirmation gives a 503, under the same reason label as unreachable key URLs (`keys_away`).
     pub(super) async fn handle_subscription_message(
         &self,
         head: &Parts,
@@ -101,6 +100,7 @@ impl Shared {
         let State::Open { verifiers, .. } = &route.state else {
             return Ok(None);
         };
+        // The signature's time may be valid by the API server's clock or by this machine's.
         let mut requests = self.requests_by_clock(head, body);
         let action = requests.find_map(|request| {
             verifiers

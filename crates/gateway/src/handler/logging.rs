@@ -12,8 +12,7 @@ use crate::refusals::{RefusedRequest, SuppressedRefusals};
 const MAX_LOGGED_PATH: usize = 160;
 
 impl Shared {
-    /// Counts a refused request for the status of its Ingestor, and logs it unless the log had a line about the
-    /// same kind of refusal lately.
+    /// Counts a refused request for its Ingestor's status, and logs it unless a similar one was logged lately.
     pub(super) fn log_refusal(
         &self,
         refusal: &Refusal,

@@ -1,5 +1,4 @@
-//! Processes a request whose body was read: verifies it, checks the rate limits, stores the event in the journal,
-//! and responds.
+//! Verifies a request whose body was read, checks the rate limits, stores the event in the journal, and responds.
 
 use core::net::IpAddr;
 use std::{sync::atomic::Ordering, time::Duration};
@@ -37,7 +36,8 @@ use verify::{Accepted, Rejected, Rejection};
 const MAX_UNSIGNED_GROWTH: usize = 100;
 
 impl Intake {
-    /// Verifies a request, applies the rate limits, and stores and answers the event (`docs/contract.md`).
+    /// Verifies a request, applies the rate limits, and stores the event in another region or in the local journal. The
+    /// answer has the endpoint's success status (`accepted`), and the API path of the future Observation if known.
     pub(crate) async fn accept(
         &self,
         head: &Parts,
@@ -59,7 +59,7 @@ impl Intake {
         }
         let format = verified.format;
         let started_at = self.clock.instant();
-        // From here on, `deliver` counts the request in the metrics, even if the sender hangs up.
+        // From here on, `deliver`, which writes to the journal, counts the request even if the sender hangs up.
         pending.is_in_metrics = true;
         let memory = payload.memory;
         let appending = self.store.deliver(head, route, spec, verified, memory);
@@ -95,8 +95,8 @@ impl Intake {
         Ok(answer)
     }
 
-    /// Makes all checks of a request whose body has come, except the one for repeated deliveries, which the journal
-    /// makes. Returns the event to store.
+    /// Verifies, decompresses and parses a request, applies the rate limits, and derives the event's id and idempotency
+    /// key (`replay::delivery`). Returns the event to store. Duplicates are detected later, by the journal.
     fn check_request(
         &self,
         head: &Parts,
@@ -115,8 +115,8 @@ impl Intake {
         let unpacked = self.unpack(head, route, &raw_body, &mut payload.memory, outcome)?;
         let body = unpacked.as_ref().unwrap_or(&raw_body);
         let content_type = media::media_type(&head.headers).unwrap_or_default();
-        // The signature may cover the received bytes, the bytes before a library or proxy compressed them, or only the
-        // field `payload` of a form (Gitea).
+        // The signature may cover the received bytes, the decompressed bytes, or only the field `payload` of a form
+        // (Gitea), which `body::wrapped` extracts.
         let form_payload = verdict
             .is_err()
             .then(|| body::wrapped(content_type, body))
@@ -161,8 +161,7 @@ impl Intake {
         })
     }
 
-    /// Counts the request against the rate limits of the endpoint and of its tenant. If one of them refuses the
-    /// request, it counts against neither.
+    /// Counts the request against the rate limits of the endpoint and its tenant, or against neither if one refuses.
     pub(super) fn spend_rate_limits(&self, route: &Route) -> Result<(), Problem> {
         let limited = |kind: Kind, why: &'static str, wait: Duration, limit| {
             let mut problem = kind.because(why);
@@ -195,9 +194,8 @@ impl Intake {
         })
     }
 
-    /// Unpacks a compressed body if the request is verified, or if only its signature is wrong: the signature may
-    /// be that of the unpacked body. Returns `None` in all other cases, and also if the body of an unverified
-    /// request can't be unpacked, because its sender must not learn why.
+    /// Decompresses the body if the request is verified, or if only its signature is wrong, which may be that of the
+    /// decompressed body. Otherwise returns `None`. An unverified sender must not learn why decompression failed.
     fn unpack(
         &self,
         head: &Parts,
@@ -247,8 +245,7 @@ impl Intake {
         let request_at = |now| request::to_verify(head, body, now);
         let (request, by_local_clock) = (request_at(now), request_at(self.clock.own()));
         let mut verdict = verify::judge(verifiers, security, request);
-        // The machine's clock and the API server's may differ, and either may be right. A signature that is stale by
-        // one clock is checked again by the other.
+        // The machine's clock or the API server's may be right, so a signature that is stale by one is checked again.
         if is_rejected_for(&verdict, Rejected::Stale) && by_local_clock.now != request.now {
             verdict = verify::judge(verifiers, security, by_local_clock);
         }
@@ -258,8 +255,8 @@ impl Intake {
         verdict
     }
 
-    /// Returns the refusal for an event that the journal hasn't stored. If the Ingestor's share of the journal's disk
-    /// space is full, also reports that for the Ingestor's status.
+    /// Converts a journal error to the response for the sender. If the Ingestor's disk quota in the journal (its share)
+    /// is full, also reports that for the Ingestor's status.
     pub(super) fn append_problem(&self, route: &Route, error: AppendError) -> Problem {
         match error {
             AppendError::Conflict(_) => Kind::KeyConflict.because(region::KEY_CONFLICT_DETAIL),
@@ -336,7 +333,7 @@ impl Intake {
 /// is verified. Hashing and parsing larger bodies takes milliseconds, and a fifth of a second for 25 MiB.
 const LARGE_BODY: usize = 256 * 1_024;
 
-/// Returns whether the body takes long to verify, or may do so once it is unpacked.
+/// Returns whether the body is large enough to be slow to verify, assuming the worst case for a compressed one.
 fn is_large(head: &Parts, payload: &Payload) -> bool {
     let is_compressed = head.headers.contains_key(CONTENT_ENCODING);
     let growth = if is_compressed {
@@ -361,11 +358,12 @@ fn is_rejected_for(verdict: &Result<Accepted<'_>, Rejection>, why: Rejected) -> 
     matches!(verdict, Err(rejection) if rejection.why == why)
 }
 
-/// Creates the response to a request that no entry of `auth` accepts. If an entry whose keys are missing might
-/// accept it, the sender is asked to try again, because most senders give up after a 401.
+/// Creates the response to a request that failed verification. It is a 503 (`Closed`) if the request has credentials
+/// for an `auth` entry whose keys are unavailable, because most senders give up after a 401.
 fn unverified_problem(head: &Parts, route: &Route, rejection: Rejection) -> Problem {
+    let has_certificate = !certificates(head).is_empty();
     if let State::Open { absent, .. } = &route.state
-        && absent.may_verify(&head.headers, !certificates(head).is_empty())
+        && absent.may_verify(&head.headers, has_certificate)
     {
         let problem = Kind::Closed.because("the endpoint is not ready; try again");
         return problem.with_operator_note("the keys by which it would be verified can't be used; the Ingestor's condition Ready says why");

@@ -1,5 +1,4 @@
-//! Stores a verified request in the journal as a new event. If the event was delivered before, its parts that could
-//! not be processed are processed again.
+//! Stores a verified request in the journal as a new event. A repeated delivery reprocesses the event's dead letters.
 
 use std::{
     borrow::Cow,
@@ -26,17 +25,15 @@ use endpoint::{
 use journal::{AppendError, Appended, EarlierDelivery, port::owned};
 use ops::{admin::events::replay_event, recent::RecentEvent};
 
-/// Maximum number of dead letters (parts of an event that could not be processed) that are processed again one by
-/// one. Each takes as much room in the journal as the whole event. With more of them, the whole event is processed
-/// again.
+/// Maximum number of dead letters that are replayed one by one. Each takes as much room in the journal as the whole
+/// event, so with more the whole event is replayed once.
 const MAX_SINGLE_REPLAYS: usize = 16;
 
 /// A verified request, ready to be stored in the journal as an event.
 #[derive(Debug)]
 pub(super) struct Verified {
     pub(super) delivery: Delivery,
-    /// Meaning of this delivery if its id came before with another body: the same event, another event, or a
-    /// sender's mistake.
+    /// Meaning of a reused id with another body: the same event, another event, or a sender's mistake.
     pub(super) on_changed_body: Changed,
     pub(super) digest: PayloadDigest,
     pub(super) verified_at: Millis,
@@ -76,7 +73,8 @@ impl Verified {
         headers
     }
 
-    /// Returns the event to store in the journal, without its headers.
+    /// Builds the journal's event, without its headers. `spec` and `payload` are digests. `key` is the idempotency key,
+    /// which holds for `window`. Its flag `named` says that the Observation's name follows from the event's id.
     pub(super) fn event(
         &self,
         delivery: &Delivery,
@@ -105,8 +103,9 @@ impl Verified {
 }
 
 impl EventStore {
-    /// Stores a verified request as an event in the journal. If its id came before with another body, and this
-    /// sender gives several events one id, it is stored under an id that includes the body.
+    /// Stores a verified request in the journal. If its id came before with another body, and that means a new event
+    /// for this sender (`Changed::Other`), it is stored under an id that includes the body's digest. `memory` is the
+    /// body's reservation in the memory budget, which is held until the write ends.
     pub(super) async fn deliver(
         self: &Arc<Self>,
         head: &Parts,
@@ -131,8 +130,9 @@ impl EventStore {
         appended
     }
 
-    /// Appends an event to the journal, counts it, and keeps a copy for the admin page. This finishes even if the
-    /// sender hangs up. `memory` is the body's reservation, which is held until then and returned with the result.
+    /// Appends an event to the journal, counts it, and keeps a copy for the admin page, even if the sender hangs up. A
+    /// duplicate (`Appended::Replayed`) isn't stored, but has the earlier delivery's dead letters reprocessed. `memory`
+    /// is the body's reservation, which is held until the end and returned with the result.
     async fn append(
         self: &Arc<Self>,
         event: Event,
@@ -192,16 +192,16 @@ impl EventStore {
         .await
     }
 
-    /// Processes those parts of a repeated delivery again that could not be processed before (its dead letters), by
-    /// the Ingestor's present rules. A sender repeats a delivery after the Ingestor's mapping was fixed. Parts that
-    /// were already processed keep their result.
+    /// Reprocesses the dead letters of a repeated delivery by the Ingestor's present rules, since senders repeat
+    /// deliveries after a mapping was fixed. `unsettled` lists those not replayed yet. Other items keep their result.
     async fn replay_dead_letters(
         &self,
         earlier: EarlierDelivery,
         spec: SpecDigest,
     ) -> Result<Delivered, AppendError> {
         let letter_ids = self.dead_letters.unsettled(earlier.record);
-        // Each replay stores the whole event again, so many dead letters are replaced by one replay of all items.
+        // Each replay stores the whole event again. So with many dead letters only the first is replayed, with the item
+        // index `WHOLE`, which stands for all items of the event.
         let replays_whole_event = letter_ids.len() > MAX_SINGLE_REPLAYS;
         let count = if replays_whole_event {
             1
@@ -248,6 +248,8 @@ struct DetachOnDrop<'a> {
 impl Future for DetachOnDrop<'_> {
     type Output = AppendOutcome;
 
+    /// Polls the append, which yields its result and the body's memory reservation. A finished append is cleared, so
+    /// that `drop` doesn't move it to a task. Polling again after that gives an error instead of a panic.
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let Some(appending) = &mut self.appending else {
             return Poll::Ready((Err(AppendError::Closing), None));
@@ -259,17 +261,18 @@ impl Future for DetachOnDrop<'_> {
 }
 
 impl Drop for DetachOnDrop<'_> {
-    /// Finishes the append in a task of its own if the sender has hung up before it was done.
+    /// Finishes the append in a background task, whose panic is only logged, if the sender has hung up early.
     fn drop(&mut self) {
         if let Some(appending) = self.appending.take() {
             let metrics = self.store.metrics.clone();
             metrics.hung_up.inc();
-            // This may run on the thread for refused senders. The append must outlive it, so it moves to the main
-            // runtime.
+            // The connection may be on the low-priority runtime for often refused senders. The append must outlive that
+            // runtime, so it is spawned on the main one.
             let _runtime = self.store.runtime.enter();
             let tasks = &self.store.tasks;
             tasks.spawn_contained("gateway-append", async move {
-                if appending.await.0.is_err() {
+                let (appended, _memory) = appending.await;
+                if appended.is_err() {
                     metrics.count_rejected(Kind::Aborted);
                 }
             });
@@ -288,8 +291,7 @@ fn stored_headers<'a>(headers: &'a HeaderMap, route: &Route) -> Vec<(&'a str, Co
     stored
 }
 
-/// Returns the query of a request's URL as it is stored in the journal, without parameters that contain a secret of
-/// the endpoint.
+/// Returns the URL's query as the journal stores it: without parameters that contain a secret of the endpoint.
 fn stored_query(query: &str, route: &Route) -> Box<str> {
     if query.is_empty() {
         return Box::default();

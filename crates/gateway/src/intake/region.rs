@@ -1,5 +1,4 @@
-//! Hands verified requests over to another region if that must store their events, and stores the events that other
-//! regions hand over.
+//! Forwards events to the regions that must store them, and stores the events that other regions forward.
 
 use std::{sync::Arc, time::Duration};
 
@@ -32,8 +31,8 @@ pub(crate) struct RegionTaker {
 }
 
 impl Taker for RegionTaker {
-    /// Returns whether this gateway accepts events of other regions. `alone` tells the caller to reconnect, because
-    /// only this gateway is stopping.
+    /// Reports whether this gateway accepts events from other regions. `refuses` is the reason why it doesn't. `alone`
+    /// says that only this gateway is stopping, so the caller should reconnect to reach another one.
     fn standing(&self) -> Availability {
         let is_draining = self.intake.draining.is_cancelled();
         Availability {
@@ -48,8 +47,8 @@ impl Taker for RegionTaker {
 }
 
 impl Intake {
-    /// Hands the event over to another region, if `spec.placement` says so, and returns the response for the
-    /// sender. `None`: this region must store the event.
+    /// Forwards the event to other regions if `spec.placement` says so, and returns the response for the sender, with
+    /// the endpoint's success status (`accepted`). `None`: this region must store the event.
     pub(super) async fn hand_over(
         &self,
         head: &Parts,
@@ -85,7 +84,8 @@ impl Intake {
         };
         let event = to_handed(event, route, verified.on_changed_body);
         let placed = Box::pin(plan.hand_over(&event)).await;
-        // `whole`: all wanted copies exist. `lacking`: for how long too few regions have been available.
+        // `whole`: all wanted copies exist. `lacking`: for how long too few regions have been available. `again`
+        // (below): the other region had this delivery already.
         if let Placed::Here { whole } | Placed::There { whole, .. } = placed
             && placement.copies > 1
         {
@@ -114,7 +114,7 @@ impl Intake {
         }
     }
 
-    /// Checks whether `spec.placement` lets this region store an event. Used if the gateway knows no other region.
+    /// Checks `spec.placement` on a gateway that knows no other region. The placement must allow this region.
     fn check_without_other_regions(
         &self,
         route: &Route,
@@ -128,14 +128,15 @@ impl Intake {
             return Err(no_region_problem().with_operator_reason(NO_REGION, why));
         }
         if placement.copies > 1 {
+            // A second region will never come, so a single copy is accepted without the grace period.
             let (has_all_copies, shortage) = (false, Duration::MAX);
             self.check_copies(route, has_all_copies, shortage)?;
         }
         Ok(())
     }
 
-    /// Refuses an event that should be stored in two regions while only one can store it. After 10 s without a
-    /// second region, such events are accepted, and the Ingestor's status says so.
+    /// Refuses an event that needs two regions while only one can store it. Once the second region has been missing for
+    /// 10 s, such events are accepted with a single copy, and the Ingestor's status says so.
     fn check_copies(
         &self,
         route: &Route,
@@ -144,7 +145,8 @@ impl Intake {
     ) -> Result<(), Problem> {
         let (copies, uid) = (&route.copies, &route.ingestor);
         if has_all_copies {
-            if copies.record_two_copies() {
+            let was_single_copy = copies.record_two_copies();
+            if was_single_copy {
                 self.status_facts.set_single_copy(uid, false);
             }
             return Ok(());
@@ -162,7 +164,7 @@ impl Intake {
         Ok(())
     }
 
-    /// Stores an event that a gateway of another region has verified.
+    /// Stores an event that another region has verified and forwarded. `again` in the result marks a duplicate.
     async fn store_handed_over(&self, event: Handed) -> Outcome {
         let refused = |why: &str| Outcome::Refused(why.to_owned());
         if self.draining.is_cancelled() {
@@ -195,6 +197,7 @@ impl Intake {
         };
         let payload = PayloadDigest(Sha256::digest(&event.body).into());
         let uid = &route.ingestor;
+        // The flags say what a reused id with another body is: a duplicate (`rewritten`) or a new event (`apart`).
         let on_changed_body = match (event.rewritten, event.apart) {
             (true, _) => Changed::Same,
             (false, true) => Changed::Other,
@@ -243,8 +246,8 @@ fn no_region_problem() -> Problem {
 pub(super) const KEY_CONFLICT_DETAIL: &str =
     "this idempotency key came before with another payload";
 
-/// Converts an event to the form in which gateways hand it over to another region. The flags `apart` and `rewritten`
-/// say whether the same id with another body is another event or the same one.
+/// Converts an event for forwarding to another region. Two flags encode what a reused id with a different body means: a
+/// new event (`apart`, from `Other`), a duplicate (`rewritten`, from `Same`), or a conflict (neither).
 fn to_handed(event: Event, route: &Route, on_changed_body: Changed) -> Handed {
     Handed {
         namespace: route.endpoint.namespace.clone(),
@@ -259,8 +262,7 @@ fn to_handed(event: Event, route: &Route, on_changed_body: Changed) -> Handed {
     }
 }
 
-/// Rebuilds the HTTP header of the original request from an event that another region has handed over. `None`: the
-/// event can't come from a valid request.
+/// Rebuilds the request head (query and headers) of an event from another region. `None`: they aren't valid HTTP.
 fn rebuild_head(event: &Handed) -> Option<Parts> {
     let request = http::Request::builder().uri(format!("/?{}", event.query));
     let headers = event.headers.iter();

@@ -2,19 +2,16 @@
 
 use std::time::{Duration, Instant};
 
-/// Age at which keys from a URL are fetched again. Issuers publish a key hours before they sign with it. A
-/// withdrawn key is refused after this time.
+/// Age at which keys are fetched again, and withdrawn ones are refused. Issuers publish a key hours before its use.
 const REFRESH_INTERVAL: Duration = Duration::from_mins(10);
 
-/// Time for which keys from a URL stay valid if they can't be fetched again. The endpoints then still accept
-/// requests if the issuer is down for a night.
+/// Time for which keys stay valid if they can't be fetched again, so that the issuer may be down for a night.
 const MAX_KEY_AGE: Duration = Duration::from_hours(24);
 
 /// Wait after the first failed attempt to fetch keys from a URL. It doubles up to [`REFRESH_INTERVAL`].
 const FIRST_RETRY: Duration = Duration::from_secs(5);
 
-/// Longest wait between attempts to fetch keys from a URL while there are no valid ones, because the endpoint is
-/// closed until there are.
+/// Longest wait between fetches while there are no valid keys, because the endpoint is closed until there are.
 const MAX_WAIT_WITHOUT_KEYS: Duration = Duration::from_secs(30);
 
 /// Time of the last successful request for the keys of one URL, and the number of failed attempts since.

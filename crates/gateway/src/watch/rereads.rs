@@ -1,5 +1,4 @@
-//! Keeps the names of Secrets that the watch of a whole namespace must read again. The watch has skipped them,
-//! because no Ingestor referenced them before.
+//! Queues the Secrets that a namespace's watch skipped while no Ingestor referenced them, and must now read again.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -30,9 +29,8 @@ impl RereadQueue {
     }
 }
 
-/// Secrets that were read with requests of their own while a watch was running, with the resource version of each.
-/// Older versions that the watch still reports must be ignored. Otherwise an endpoint would go back to a secret
-/// that was rotated out.
+/// Resource version of each Secret that was read directly while a watch was running. Older versions that the watch
+/// still reports must be ignored, or an endpoint would go back to a secret that was rotated out.
 #[derive(Debug, Default)]
 pub(super) struct DirectReads(HashMap<String, u64>);
 
@@ -41,9 +39,9 @@ impl DirectReads {
         self.0.insert(name.to_owned(), version);
     }
 
-    /// Returns whether the watch reports a version of a Secret that isn't newer than the one that was already read.
-    /// Resource versions are compared as numbers, which they are in each API server over etcd. One that isn't a
-    /// number counts as new.
+    /// Returns whether a watch event is no newer than the version of the Secret that was read directly. A newer event
+    /// means that the watch has caught up, so the recorded version is removed. Resource versions are compared as
+    /// numbers, which they are in each API server over etcd. Any other counts as new.
     pub(super) fn is_outdated(&mut self, reported: &ObjectMeta) -> bool {
         let name = reported.name.as_deref().unwrap_or_default();
         let Some(read_version) = self.0.get(name) else {

@@ -1,5 +1,4 @@
-//! Keeps reading from a sender that was refused while it was still writing, so that it gets the response and not a
-//! reset.
+//! Keeps reading from a sender that was refused while still writing, so that it gets the response and not a reset.
 
 use std::{
     io,
@@ -18,12 +17,10 @@ use tokio::{
 /// report a broken pipe if the connection is closed earlier. A body of 25 MiB takes 20 s at 10 Mbit/s.
 pub(crate) const LINGER: Duration = Duration::from_secs(30);
 
-/// Maximum time without data from a refused sender that hasn't sent its whole body. After this time, the sender has
-/// read the response or is gone, and the connection is closed.
+/// Maximum time without data in a lingering close. After it, the sender has read the response or is gone.
 pub(crate) const LINGER_SILENCE: Duration = Duration::from_secs(2);
 
-/// Number of reads in a row (half a mebibyte) from a refused sender, before other connections have a turn. The rest
-/// of its body is read and dropped, so that the sender can read the response.
+/// Number of reads in a row (half a mebibyte) in a lingering close, before other connections have a turn.
 const LINGER_READS: usize = 64;
 
 /// Reader of a refused sender's remaining body, which stops when one of two time limits is over.
@@ -33,6 +30,7 @@ pub(super) struct Linger {
 }
 
 impl Linger {
+    /// Starts the total and the idle timeout of a lingering close, which discards a refused sender's remaining input.
     pub(super) fn new() -> Self {
         Self {
             deadline: Box::pin(tokio::time::sleep(LINGER)),

@@ -1,5 +1,4 @@
-//! Replaces the HTTP library's refusals of requests that it can't parse by the gateway's problem documents. Does no
-//! I/O.
+//! Replaces hyper's refusals of requests that it can't parse by the gateway's problem documents. Does no I/O.
 
 use bytes::Bytes;
 
