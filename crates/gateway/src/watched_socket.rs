@@ -1,5 +1,5 @@
-//! Wraps the socket below hyper, and reports to [`Activity`] what is read. It also replaces hyper's own refusals, and
-//! lets a refused sender finish writing before the connection is closed.
+//! Wraps the socket below hyper, and reports to [`Activity`] what is read. It also replaces hyper's own
+//! refusals, and lets a refused sender finish writing before the connection is closed.
 
 mod linger;
 mod refusal;
