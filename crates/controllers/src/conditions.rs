@@ -14,7 +14,6 @@ pub fn to_timestamp(at: Millis) -> Timestamp {
     Timestamp::from_second(at.0.div_euclid(1_000)).unwrap_or(Timestamp::UNIX_EPOCH)
 }
 
-/// Parses a time in a status.
 pub fn parse_time(text: &str) -> Option<Millis> {
     let time: Timestamp = text.parse().ok()?;
     Some(Millis(time.as_millisecond()))
@@ -26,7 +25,6 @@ pub(crate) fn created_at(meta: &ObjectMeta) -> Millis {
     Millis(created.map_or(0, |at| at.0.as_millisecond()))
 }
 
-/// Status, reason and message of a Kubernetes condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConditionState {
     /// `None` stands for the status `Unknown`.
@@ -54,8 +52,7 @@ impl ConditionState {
         Self::new(false, reason, message)
     }
 
-    /// Returns the Kubernetes condition. `old` are the conditions that the object has: the time of the last
-    /// transition stays while the condition's status stays.
+    /// Returns the Kubernetes condition. It keeps the transition time from `old` if its status is unchanged.
     pub fn to_condition(
         &self,
         kind: ConditionType,

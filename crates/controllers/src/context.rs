@@ -1,5 +1,4 @@
-//! Defines all that controllers know of the core in which they run: the buckets (shards) that it owns, each under an
-//! epoch (fencing token), and the gateways that serve them.
+//! Defines what controllers know of their core: its buckets (shards), their epochs (fencing tokens), and the gateways.
 
 use std::{collections::BTreeSet, fmt, ops::ControlFlow, sync::Arc, time::Duration};
 
@@ -20,8 +19,7 @@ use journal::{
 };
 use ops::kube::accounts::CoreAccount;
 
-/// How often a controller checks which loops this core has to run: buckets may move between cores. The next core
-/// continues where the former one stopped, so that this delay costs no event.
+/// How often a controller checks which loops this core owns. The delay loses no event: the next core resumes.
 const RESYNC_EVERY: Duration = Duration::from_millis(250);
 
 /// Pause between two questions for this core's service account.
@@ -29,7 +27,6 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Says which objects are this core's to work on. An object is in the bucket that follows from its UID.
 pub trait Ownership: Send + Sync {
-    /// Returns the buckets that this core owns.
     fn owned(&self) -> BTreeSet<Bucket>;
 
     /// Returns this core's name, and the epoch under which it owns a bucket; `None`: it doesn't own it.
@@ -61,7 +58,6 @@ pub trait Gateway: Send + Sync {
     fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>>;
 }
 
-/// The core as its controllers see it.
 pub struct Context {
     pub ownership: Arc<dyn Ownership>,
     pub ingestors: Arc<Ingestors>,
@@ -127,8 +123,7 @@ impl Context {
         }
     }
 
-    /// Waits for `event`, or at most `RESYNC_EVERY`, after which a controller reconciles its loops. Breaks when the
-    /// core shuts down.
+    /// Waits for `event`, or at most `RESYNC_EVERY`, before a controller reconciles. Breaks when the core shuts down.
     pub(crate) async fn next_resync<T>(
         &self,
         event: impl Future<Output = Option<T>>,

@@ -40,8 +40,8 @@ struct SharedState {
     queued_bytes: Arc<Mutex<usize>>,
 }
 
-/// Sends Observations for each Destination whose bucket this core owns, until the core begins to shut down. A loop
-/// starts anew with each generation of its Destination.
+/// Watches Destinations, and runs one delivery task for each whose bucket (shard) this core owns, until the core begins
+/// to shut down. A task restarts with each new generation of its Destination.
 pub async fn manage(context: Arc<Context>, metrics: Metrics) {
     context.load_core_account().await;
     let api: Api<DeserializeGuard<Destination>> = Api::all(context.client.clone());
@@ -78,7 +78,8 @@ pub async fn manage(context: Arc<Context>, metrics: Metrics) {
     }
 }
 
-/// Returns the Destinations whose buckets this core owns, by UID.
+/// Returns the Destinations whose buckets (shards) this core owns, by UID. Destinations are sharded by UID like
+/// Ingestors, so their UIDs use the type `IngestorUid`.
 fn owned_destinations<'a>(
     context: &Context,
     all: &'a [Arc<DeserializeGuard<Destination>>],

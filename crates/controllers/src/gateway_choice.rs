@@ -1,5 +1,4 @@
-//! Chooses the gateway to whose journal a source sends its events. It stays the same as long as it can be reached,
-//! since each journal recognises only its own events when they are repeated.
+//! Chooses the gateway for a source's events, and keeps it while it is reachable: a journal knows only its own repeats.
 
 use std::{
     collections::HashMap,
@@ -19,19 +18,16 @@ use journal::{
     facts::Refusal,
 };
 
-/// How long to wait for the gateway that has the events so far, before another one gets them. After a broken
-/// connection or the start of this core, it takes less than that to reach the gateway.
+/// Wait for the current gateway before a failover. Reconnecting to it, or starting this core, takes less.
 const FAILOVER_AFTER: Duration = Duration::from_secs(10);
 
 /// How long to send nothing to a gateway that is stopping, or whose release is too old.
 const AVOID_FOR: Duration = Duration::from_secs(30);
 
-/// How long a journal recognises a Kubernetes object that it gets again in the same version. A core that was away
-/// for a weekend continues from where it had stopped reading.
+/// How long a journal recognises a repeated version of an object. A core may resume after a weekend.
 const OBJECT_KEY_WINDOW: Duration = Duration::from_hours(7 * 24);
 
-/// How long a journal recognises a repeated log line. That is short, since there may be a thousand lines a second.
-/// A core that takes over repeats only those of the last seconds.
+/// How long a journal recognises a repeated line. There may be 1,000 a second, and a takeover repeats only seconds.
 const LINE_KEY_WINDOW: Duration = Duration::from_mins(10);
 
 /// Name of the header that marks the event of a deleted Kubernetes object.
@@ -42,7 +38,7 @@ pub(crate) struct GatewayChoice {
     uid: IngestorUid,
     /// Id of the journal that has the events so far; `None`: no journal has any.
     log: Option<LogId>,
-    /// Since when the journal in `log` can't be reached.
+    /// Since when the chosen journal can't be reached.
     unreachable_since: Option<Instant>,
     /// Gateways that accept no events at present, and until when not to ask them.
     avoided: HashMap<LogId, Instant>,
@@ -51,6 +47,7 @@ pub(crate) struct GatewayChoice {
 }
 
 impl GatewayChoice {
+    /// Creates the gateway selector of a source or Destination. `chosen_journal` identifies the last gateway it used.
     pub(crate) fn new(uid: IngestorUid, log: Option<LogId>) -> Self {
         Self {
             uid,
@@ -65,9 +62,9 @@ impl GatewayChoice {
         self.log
     }
 
-    /// Returns the gateway for the next events: the same as before (`log` is its journal's id), else one chosen by
-    /// rendezvous hashing. A failover waits for `FAILOVER_AFTER`, and until `may_fail_over` confirms that the status
-    /// has the current position. Otherwise the second journal could get events that the first one has.
+    /// Returns the gateway for the next events: the same as before, else one chosen by rendezvous hashing. A gateway is
+    /// identified by its journal's id (`log()`). A failover waits for `FAILOVER_AFTER`, and until `may_fail_over`
+    /// confirms that the source's cursor is persisted. Otherwise the new journal could get events that the old one has.
     pub(crate) fn choose(
         &mut self,
         context: &Context,
@@ -102,7 +99,8 @@ impl GatewayChoice {
         Ok(other)
     }
 
-    /// Converts a gateway's refusal into the source's error. A closing or outdated gateway is avoided for a while.
+    /// Converts the error of an append (`NotTaken`) into the source's error. A closing or outdated gateway is avoided
+    /// for a while. `NoSpec` means that the gateway hasn't loaded the Ingestor's mapping yet.
     pub(crate) fn on_rejection(
         &mut self,
         context: &Context,
@@ -130,8 +128,8 @@ impl GatewayChoice {
     }
 }
 
-/// Returns whether a gateway has loaded the Ingestor's current spec, by the gateway's last report. If the Ingestor now
-/// follows other objects, their events must not be mapped by the old spec.
+/// Returns whether a source may append to a gateway: by its last report (`facts`), it has loaded the Ingestor's current
+/// generation, so that no old spec maps the events. Also true if it `refused` the spec as misconfigured.
 pub(crate) fn is_up_to_date(gateway: &dyn Gateway, uid: &IngestorUid, ingestor: &Ingestor) -> bool {
     let Some(report) = gateway.facts(uid) else {
         return false;
@@ -144,7 +142,7 @@ pub(crate) fn is_up_to_date(gateway: &dyn Gateway, uid: &IngestorUid, ingestor: 
     }
 }
 
-/// Sends objects or log lines to a journal as events of an Ingestor, with this core's epoch.
+/// Appends a source's objects or log lines to a gateway's journal, fenced by the epoch of this core's ownership.
 pub(crate) async fn append(
     context: &Context,
     gateway: &dyn Gateway,
@@ -165,7 +163,7 @@ pub(crate) async fn append(
     gateway.append(batch, &*context.clock).await
 }
 
-/// Returns the event that a version of a Kubernetes object becomes.
+/// Converts a version or the deletion (`gone`) of a Kubernetes object into an event for the journal.
 pub(crate) fn object_event(uid: &IngestorUid, object: Object) -> Sourced {
     let deletion = || (CHANGE_HEADER.into(), "deleted".into());
     let change = object.gone.then(deletion);
@@ -175,7 +173,7 @@ pub(crate) fn object_event(uid: &IngestorUid, object: Object) -> Sourced {
     keyed_event(uid, id, OBJECT_KEY_WINDOW, headers, object.body)
 }
 
-/// Returns the event that a line of a container's log becomes.
+/// Converts a line of a container's log into an event for the journal.
 pub(crate) fn line_event(uid: &IngestorUid, line: Line) -> Sourced {
     let id = line.id();
     let time = cursor::format_nanos(line.mark.nanos);
@@ -191,7 +189,7 @@ pub(crate) fn line_event(uid: &IngestorUid, line: Line) -> Sourced {
     keyed_event(uid, id, LINE_KEY_WINDOW, headers, line.text)
 }
 
-/// Returns an event with a key by which a journal recognises a repetition within `dedup_window`.
+/// Builds an event with an idempotency key, by which a journal drops repeats within `dedup_window`.
 fn keyed_event(
     uid: &IngestorUid,
     id: String,
@@ -205,6 +203,7 @@ fn keyed_event(
         key: Key {
             hash: KeyHash(halves.first().copied().unwrap_or_default()),
             window: dedup_window,
+            // The answer to a repeat needn't name the event's Observation.
             named: false,
         },
         id: id.into(),

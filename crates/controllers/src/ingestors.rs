@@ -46,7 +46,6 @@ impl Ingestors {
         deleted
     }
 
-    /// Returns the current version of an Ingestor.
     #[must_use]
     pub fn get(&self, uid: &IngestorUid) -> Option<Arc<Ingestor>> {
         self.cache.read().index.by_uid.get(uid).cloned()
@@ -58,8 +57,7 @@ impl Ingestors {
         self.cache.read().index.paths.conflict(ingestor).cloned()
     }
 
-    /// Returns the Ingestors that have changed or were deleted since `cursor`, and those whose URL path has gone to
-    /// another Ingestor since then. Also returns the cursor for the next call.
+    /// Returns the next cursor, and the Ingestors that were changed, deleted or lost their URL path since `cursor`.
     #[must_use]
     pub fn since(&self, cursor: Cursor) -> (Cursor, Since<IngestorUid>) {
         self.cache.write().index.changes.since(cursor)
@@ -132,8 +130,7 @@ impl Cache {
         }
     }
 
-    /// Stores an Ingestor, during a relist in the pending list. Returns the UID of a previous Ingestor of the same
-    /// name, if the watch left out its deletion.
+    /// Stores an Ingestor (during a relist, in the pending list). Returns the UID of a replaced one of the same name.
     fn put(&mut self, object: DeserializeGuard<Ingestor>) -> Option<IngestorUid> {
         match object.0 {
             Ok(ingestor) => {
@@ -160,7 +157,7 @@ impl Cache {
         }
     }
 
-    /// Replaces the known Ingestors by those of the complete list. Returns the Ingestors that were deleted.
+    /// Replaces the cached Ingestors when a relist of the watch is complete. Returns the UIDs of deleted Ingestors.
     fn finish_list(&mut self) -> Vec<IngestorUid> {
         self.is_complete = true;
         let Some(listing) = self.listing.take() else {
@@ -172,20 +169,19 @@ impl Cache {
             self.index.remove(uid);
         }
         for (uid, ingestor) in listing {
-            deleted.extend(self.index.put(uid, ingestor));
+            let displaced_namesake = self.index.put(uid, ingestor);
+            deleted.extend(displaced_namesake);
         }
         deleted
     }
 }
 
-/// Cache of the namespaces' UIDs by name.
 #[derive(Debug, Default)]
 pub struct Namespaces {
     uids: RwLock<HashMap<String, Arc<str>>>,
 }
 
 impl Namespaces {
-    /// Applies an event of the watch of namespaces.
     pub fn apply(&self, event: Event<PartialObjectMeta<Namespace>>) {
         let mut uids = self.uids.write();
         match event {
@@ -211,7 +207,6 @@ impl Namespaces {
         self.uids.write().clear();
     }
 
-    /// Returns the UID of a namespace, if the watch has shown it.
     #[must_use]
     pub fn uid(&self, name: &str) -> Option<Arc<str>> {
         self.uids.read().get(name).cloned()

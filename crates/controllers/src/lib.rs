@@ -1,8 +1,6 @@
-//! Runs the controllers of a core: a loop for each source, Destination and remediation rule in the buckets (shards)
-//! that the core owns.
+//! Runs a core's controllers: a loop for each source, Destination and remediation rule in the buckets (shards) it owns.
 //!
-//! They know the core only by its [`Context`]. Each loop keeps its progress in its object's status, from where the
-//! bucket's next owner continues.
+//! They know the core only by its [`Context`]. Each keeps its progress in a status, from which the next owner resumes.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 

@@ -15,11 +15,10 @@ use base::tasks::Tasks;
 /// Minimum time between two starts of a loop that has panicked.
 const RESTART_AFTER: Duration = Duration::from_secs(10);
 
-/// The loops that run, by the objects that they work on. They stop when this value is dropped.
+/// One task per object, by its key `K`, started for its version `V`. All stop when this value is dropped.
 pub(crate) struct Loops<K, V> {
     name: &'static str,
     tasks: Tasks,
-    /// Stops all loops.
     stop: CancellationToken,
     running: HashMap<K, RunningLoop<V>>,
 }
@@ -36,7 +35,7 @@ struct RunningLoop<V> {
 }
 
 impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
-    /// Creates an empty set of loops, which all stop when `stop` is cancelled. Their tasks have this name.
+    /// Creates an empty set of tasks, one per object (key `K`, version `V`), which all stop when `stop` is cancelled.
     pub(crate) fn new(name: &'static str, tasks: Tasks, stop: &CancellationToken) -> Self {
         Self {
             name,
@@ -92,8 +91,8 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
         self.running.remove(key).is_some()
     }
 
-    /// Stops all loops but those of the `wanted` objects in their versions. Returns the wanted objects whose loops
-    /// have to be started.
+    /// Keeps a running loop only if its key and version are `wanted`; dropping the others cancels them. Returns the
+    /// wanted objects that have no loop, which includes those whose loops have ended and may restart.
     pub(crate) fn reconcile(&mut self, mut wanted: HashMap<K, V>, now: Instant) -> HashMap<K, V> {
         self.take_ended(now);
         self.running
@@ -112,13 +111,13 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
         ended.map(|(key, _)| key).collect()
     }
 
-    /// Wakes the loop of an object, if it has one.
     pub(crate) fn wake(&self, key: &K) {
         if let Some(running) = self.running.get(key) {
             running.wake.notify_one();
         }
     }
 
+    /// Notifies every running per-object task, so that it reconciles its object now.
     pub(crate) fn wake_all(&self) {
         for running in self.running.values() {
             running.wake.notify_one();

@@ -1,5 +1,4 @@
-//! Creates Observations about Zen Fabric's own objects, so that Destinations can notify people. These Observations
-//! have no Ingestor, so that no `RemediationRule` reacts to them.
+//! Notifies people of Zen Fabric's own objects by Observations. These have no Ingestor, so no rule reacts to them.
 
 use kube::{Client, core::ObjectMeta};
 use serde_json::{Value, json};

@@ -1,5 +1,4 @@
-//! Holds what the loops of Destinations and of remediation rules have in common: they follow new Observations, and
-//! keep their position in their object's status.
+//! Holds what Destinations and remediation rules share: they watch new Observations, and keep a position in a status.
 
 use std::time::Duration;
 
@@ -8,11 +7,10 @@ use informer::InformerEvent;
 use kube::core::ObjectMeta;
 use resources::objects::Which;
 
-/// How often a status is written while nothing happens. It has the `resourceVersion` from which the next core goes
-/// on, which must stay recent: an API server forgets changes after 75 seconds.
+/// How often an idle status is written. Its `resourceVersion` must stay recent: API servers forget changes after 75 s.
 pub(crate) const IDLE_STATUS_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Selects the Observations that match a field selector, in one namespace or in all.
+/// Builds the description of what to list and watch: the Observations with a field selector, in a namespace or in all.
 pub(crate) fn selector(namespace: Option<String>, fields: String) -> Which {
     Which {
         group: "zen.watcher.io".to_owned(),
@@ -24,7 +22,7 @@ pub(crate) fn selector(namespace: Option<String>, fields: String) -> Which {
     }
 }
 
-/// Creates a feed of the Observations after `progress`.
+/// Creates a list/watch state machine that resumes from `progress`, and skips existing objects and deletions.
 pub(crate) fn feed(scope: Scope, progress: Progress) -> Feed {
     let following = Following {
         initial: Initial::Skip,

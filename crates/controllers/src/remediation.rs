@@ -1,5 +1,4 @@
-//! Carries out remediations. A core runs one loop for each namespace with remediations whose bucket (shard) it
-//! owns, and one for each `RemediationRule` there.
+//! Carries out remediations: one loop for each namespace in an owned bucket (shard) that has any, and one per rule.
 //!
 //! ```text
 //!  Observation ──rules──▶ ZenAgentRemediation ──next step──▶ target, as zen-remediator of the namespace
@@ -133,7 +132,8 @@ fn changed_namespace(event: &Event<Meta>) -> WatchUpdate {
     })
 }
 
-/// Returns the loops that the cluster needs: one for each namespace with remediations, and one for each readable rule.
+/// Returns the control loops that the cluster needs: one for each namespace with remediations (value `None`), and one
+/// for each `RemediationRule` that can be deserialized (the rule is the value).
 fn wanted_loops(remediations: &[Arc<Meta>], rules: &[Arc<Rule>]) -> WantedLoops {
     let namespaces = remediations.iter().filter_map(|remediation| {
         let namespace = remediation.metadata.namespace.clone()?;
@@ -148,8 +148,8 @@ fn wanted_loops(remediations: &[Arc<Meta>], rules: &[Arc<Rule>]) -> WantedLoops 
     namespaces.chain(rules).collect()
 }
 
-/// Logs why remediations can't be watched, and returns how long to wait. Without the rights, which the chart grants
-/// with `remediation.enabled`, remediation is off.
+/// Logs why remediations can't be watched, and returns how long to wait. A 403 or 404 means that remediation is off:
+/// the chart grants its RBAC permissions only with `remediation.enabled`.
 fn log_watch_error(error: &watcher::Error, trouble: &mut LogThrottle, now: Instant) -> Duration {
     let code = trouble::code(error);
     if !matches!(code, Some(403 | 404)) {
@@ -161,8 +161,8 @@ fn log_watch_error(error: &watcher::Error, trouble: &mut LogThrottle, now: Insta
     DISABLED_RETRY
 }
 
-/// Starts the wanted loops of namespaces whose buckets this core owns, and stops the others. The version of a loop is
-/// the UID of its Namespace, so that one that is created again gets new loops.
+/// Starts the wanted loops in namespaces whose buckets (shards) this core owns, and stops the others. A loop restarts
+/// when its Namespace's UID changes. That UID has the type `IngestorUid`, since both kinds are sharded alike.
 fn reconcile(
     context: &Arc<Context>,
     wanted: &WantedLoops,
@@ -181,6 +181,7 @@ fn reconcile(
         let rule = wanted.get(&key).cloned().flatten();
         let (LoopKey::Namespace(namespace) | LoopKey::Rule(namespace, ..)) = key.clone();
         loops.start(key, uid.clone(), now, |stop, wake| async move {
+            // A loop without a rule is that of a namespace, which carries out its remediations.
             let work = match rule {
                 Some(rule) => rules::run(context, uid, rule).boxed(),
                 None => NamespaceRemediations::new(context, namespace, uid)

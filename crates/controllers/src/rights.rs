@@ -21,7 +21,6 @@ pub fn describe_scope(source: ClusterSource<'_>, namespace: &str) -> String {
     }
 }
 
-/// Returns one rule of a role as a line of YAML.
 pub(crate) fn rule_yaml(group: &str, resource: &str, verbs: &str) -> String {
     let group = if group.is_empty() { "\"\"" } else { group };
     format!("  - {{ apiGroups: [{group}], resources: [{resource}], verbs: [{verbs}] }}\n")
@@ -50,8 +49,8 @@ fn quoted(namespace: &str) -> String {
     }
 }
 
-/// Returns the YAML that grants the rights of an Ingestor's source in this namespace. It begins with a comment that
-/// says which right is missing. The API server has checked all names, so they can't add anything else to the YAML.
+/// Returns the YAML of a role and binding that let the service account of an Ingestor's source read its objects or
+/// logs. `core_account` is the core's own, if known. The API server has validated all names, so they can't inject YAML.
 pub fn source_yaml(
     source: ClusterSource<'_>,
     namespace: &str,
@@ -76,8 +75,8 @@ pub fn source_yaml(
 }
 
 /// Returns the YAML of a Role in `role_namespace`, or else of a `ClusterRole`, and of its binding to a service account.
-/// Rights outside of the account's own namespace go to a stand-in account in the core's namespace, and the YAML also
-/// lets the core impersonate it. `denied` says what is missing, such as `list pods in namespace a`.
+/// If the `core`'s account is known, permissions outside `own_namespace` go to a proxy account in the core's namespace,
+/// which the core may then impersonate. `denied` says what is missing, such as `list pods in namespace a`.
 pub(crate) fn grant_yaml(
     denied: &str,
     (own_namespace, account, core): (&str, &str, Option<&CoreAccount>),

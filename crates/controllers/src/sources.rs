@@ -1,5 +1,4 @@
-//! Runs the sources of Ingestors, which follow objects or logs of the cluster. A core runs the sources of those
-//! Ingestors whose buckets (shards) it owns.
+//! Runs the sources that follow objects or logs of the cluster, for the Ingestors in this core's buckets (shards).
 //!
 //! ```text
 //!  owned buckets, Ingestors ──▶ which sources run ──▶ run: one loop each ──▶ gateway_choice ──▶ a gateway's journal
@@ -7,9 +6,8 @@
 //!                                    API server ────────┘
 //! ```
 //!
-//! The pure `feed` decides a source's next step. A source needs no word from the one that ran it
-//! before, on another core: it goes on from the cursor in the status, and the journal knows what was
-//! appended since.
+//! The pure `feed` decides a source's next step. A core that takes over resumes from the cursor in the status, and the
+//! journal drops what was appended since.
 
 pub mod cursor;
 mod ingestor_metrics;
@@ -43,8 +41,7 @@ use journal::changes::{Cursor, Since};
 #[doc(hidden)]
 pub use self::{SourceState as Told, cursor as kept};
 
-/// Name of the service account with which Ingestors read Kubernetes objects and logs. Each namespace has its own,
-/// and its rights determine what can be read.
+/// Name of each namespace's service account whose permissions limit which objects and logs its Ingestors can read.
 pub const ACCOUNT: &str = "zen-source";
 
 /// State of an Ingestor's source, which reads Kubernetes objects or logs, for the Ingestor's status.
@@ -84,8 +81,7 @@ impl Sources {
         })
     }
 
-    /// Returns how far an Ingestor has followed its objects or logs, and whether that works. `None`: this core
-    /// doesn't do it, or has only just begun.
+    /// Returns the progress and state of an Ingestor's source. `None`: this core doesn't run it, or has just begun.
     pub fn state(&self, uid: &IngestorUid) -> Option<Arc<SourceState>> {
         self.states.lock().by_uid.get(uid).cloned()
     }
@@ -112,7 +108,7 @@ impl Sources {
         states.changed.insert(uid.clone());
     }
 
-    /// Removes the state of a source that this core has stopped.
+    /// Removes the metrics and the state of a source that this core has stopped, and marks its Ingestor as changed.
     fn remove(&self, uid: &IngestorUid) {
         let mut states = self.states.lock();
         self.by_ingestor.set(uid, None);
@@ -130,8 +126,7 @@ struct Manager {
     cursor: Cursor,
 }
 
-/// Follows the objects and logs that Ingestors ask for, if this core owns their buckets, until it stops.
-/// The first list of Ingestors must be complete.
+/// Runs the sources of this core's Ingestors until it stops. The first list of Ingestors must be complete.
 pub async fn manage(context: Arc<Context>, sources: Arc<Sources>) {
     context.load_core_account().await;
     let mut manager = Manager {

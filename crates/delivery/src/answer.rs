@@ -5,23 +5,19 @@ use std::time::Duration;
 /// Longest time for which a receiver may postpone the next message. Overloaded ones ask for minutes.
 const MAX_RETRY_AFTER: Duration = Duration::from_hours(1);
 
-/// Time until the next message to a receiver that answers 410, Gone. It asks for no more of them, but somebody may
-/// correct the Destination's Secret.
+/// Wait after 410 Gone. The receiver asks for no more messages, but somebody may correct the Destination's Secret.
 const GONE_DELAY: Duration = Duration::from_mins(10);
 
-/// Result of sending a message to a receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The receiver has accepted the message.
     Accepted,
-    /// The receiver will never accept this message, or accepts no message at all because the Destination's settings
-    /// are wrong.
+    /// The receiver will never accept this message, or accepts none because the Destination's settings are wrong.
     Refused,
     /// Sending has failed; the message is sent again later.
     Failed,
 }
 
-/// Returns what the HTTP status of a receiver's answer means for the message.
+/// Classifies a receiver's HTTP status. `Refused` is permanent for this message, while `Failed` is retried.
 #[must_use]
 pub const fn verdict(status: u16) -> Verdict {
     match status {
@@ -41,8 +37,7 @@ pub fn requested_delay(status: u16, retry_after: Option<Duration>) -> Option<Dur
     }
 }
 
-/// Returns how long to wait before the next message after `failures` in a row: up to a minute, or as long as the
-/// receiver asks, at most an hour.
+/// Returns the wait after `failures` in a row: up to a minute, or as long as the receiver asks, at most an hour.
 #[must_use]
 pub fn retry_delay(failures: u32, retry_after: Option<Duration>) -> Duration {
     let backoff = match failures {

@@ -13,8 +13,7 @@ pub type Counts = [u64; 5];
 /// Content of one message of a Destination: the Observations that it shows, and how many others it only counts.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Digest {
-    /// Observations that the message shows. In a chat message the most severe come first, and the earliest among
-    /// equal ones. Other messages keep the order in which the Observations were made.
+    /// Observations that the message shows, in order of creation. A chat message has the most severe ones first.
     pub shown: Vec<Item>,
     pub omitted_counts: Counts,
 }
@@ -51,8 +50,7 @@ impl Digest {
         }
     }
 
-    /// Moves the last shown Observation into the counts of omitted ones, where a resolved alert counts as `Info`.
-    /// Returns false if it is the only one, which stays.
+    /// Moves the last Observation to the omitted counts (a resolved alert as `Info`). False if it is the only one.
     pub(crate) fn omit_last(&mut self) -> bool {
         if self.shown.len() < 2 {
             return false;
@@ -70,6 +68,7 @@ impl Digest {
         true
     }
 
+    /// Merges a later chat message into this one: adds its Observations, and its counts of omitted ones by severity.
     pub(crate) fn merge(&mut self, later: Self) {
         for (sum, more) in self.omitted_counts.iter_mut().zip(later.omitted_counts) {
             *sum += more;

@@ -1,8 +1,7 @@
 //! Creates the messages in the format of each receiver, such as Slack or PagerDuty.
 //!
-//! Senders of events write most of the texts, and none of them may be markup: it could call everybody in a channel, or
-//! show a link that leads elsewhere than it says. Only the values of some `details` become links, with a text of
-//! their own.
+//! Senders write most of the texts, so none may be markup: it could mention a whole channel, or disguise a link. Only
+//! the values of some `details` become links, with a text of their own.
 
 use std::slice;
 
@@ -70,13 +69,11 @@ pub struct Style<'a> {
     pub omits_sender_text: bool,
 }
 
-/// A link of an Observation, and what a message shows for it.
 struct Link {
     text: String,
     url: String,
 }
 
-/// Text and links of an Observation in a chat message.
 struct Entry {
     title: String,
     links: Vec<Link>,
@@ -148,7 +145,7 @@ fn shrink_to_fit(
     }
 }
 
-/// Returns a message for an incoming webhook of Slack. Some chats that take the same messages show only `text`.
+/// Returns a message for an incoming webhook of Slack. Some Slack-compatible chats ignore `blocks` and show `text`.
 #[must_use]
 pub fn slack(digest: &Digest, style: Style<'_>) -> Value {
     let section = |text: String| json!({ "type": "section", "text": { "type": "plain_text", "text": text, "emoji": false } });
@@ -333,8 +330,7 @@ fn escape_link_url(url: &str) -> String {
     url.replace('(', "%28").replace(')', "%29")
 }
 
-/// Escapes a text so that neither Slack nor a Markdown chat finds a mention or a link in it. An invisible character
-/// breaks up each sequence that could start one.
+/// Escapes a text for Slack and Markdown chats: an invisible character breaks up each possible mention or link.
 fn without_markup(text: &str) -> String {
     let triggers = ["@", "](", "][", "]:", "://", "www."];
     triggers.iter().fold(escape_for_slack(text), |text, mark| {
@@ -383,8 +379,7 @@ struct CloudEvent<'a> {
     data: &'a RawValue,
 }
 
-/// Returns Observations as `CloudEvent`s in JSON, whose `data` is the whole object: a list of them if `is_list`,
-/// else only the first.
+/// Returns Observations as JSON `CloudEvent`s with the whole object as `data`: a list if `is_list`, else the first.
 ///
 /// # Errors
 /// The text of an Observation is no valid JSON.

@@ -23,8 +23,7 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-/// An Observation that a Destination is to send: its text, and the few fields that decide when and how it is sent.
-/// The whole parsed object would take many times the memory.
+/// An Observation's JSON, and the few fields that sending needs. The parsed object would take many times the memory.
 #[derive(Clone, Debug, Deserialize, PartialEq)]
 pub struct Item {
     pub metadata: Metadata,

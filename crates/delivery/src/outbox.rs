@@ -1,7 +1,6 @@
-//! Keeps the queue of a Destination: decides which message is next, handles the receiver's answers, and tracks up
-//! to which Observation all are sent.
+//! Keeps a Destination's queue: chooses the next message, handles the answers, and tracks up to where all is sent.
 //!
-//! A position is a point in the API server's sequence of changes, from which a restarted core can continue.
+//! A checkpoint is a position in the watch of Observations, from which a restarted core can resume.
 
 use std::{
     collections::VecDeque,
@@ -19,15 +18,13 @@ use crate::{
 /// Maximum size of the Observations in one message, in bytes. A gateway takes at most 1 MiB.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 768 * 1_024;
 
-/// Maximum size of the Observations that a Destination keeps in memory, in bytes: one message that is being sent,
-/// and the next one. The API server keeps the others.
+/// Maximum bytes that a Destination keeps in memory: the message in flight and the next. The API server has the rest.
 const MAX_QUEUE_BYTES: usize = 2 * MAX_MESSAGE_BYTES;
 
 /// Pause after a batch that wasn't full. A request costs more than its Observations, and a quick receiver would get
 /// each of them alone. It leaves 12 ms of the 50 within which an Observation is to reach its receiver.
 const LINGER: Duration = Duration::from_millis(38);
 
-/// How a Destination groups Observations into messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Batching {
     /// For chats: at most one message in this period, which summarizes all Observations since the last message.
@@ -59,44 +56,41 @@ pub struct Rejection {
 #[derive(Clone, Debug)]
 enum Entry<P> {
     Item(Box<Item>),
-    /// All Observations up to this position are before this entry in the queue.
+    /// All Observations up to this checkpoint are before this entry in the queue.
     Position(P),
 }
 
-/// A message that is being sent. Once the receiver has accepted it, every Observation up to `position` is sent.
+/// A message that is being sent. Once the receiver has accepted it, every Observation up to `checkpoint` is sent.
 #[derive(Clone, Debug)]
 struct Message<P> {
     digest: Digest,
     position: Option<P>,
 }
 
-/// Queue of a Destination: Observations that were read from the API server and that the receiver doesn't have yet.
-/// `P` is the type of positions.
+/// Queue of the Observations that a Destination's receiver doesn't have yet. `P` is the type of watch checkpoints.
 #[derive(Clone, Debug)]
 pub struct Outbox<P> {
     batching: Batching,
     queue: VecDeque<Entry<P>>,
     queued_bytes: usize,
-    /// Content of the next chat message.
     next_digest: Digest,
     in_flight: Option<Message<P>>,
-    /// An Observation that the receiver refused, and the receiver's answer. If the receiver accepts the next
-    /// Observation, this one is skipped. Otherwise the Destination's settings are at fault, and both are sent
-    /// again.
+    /// A refused Observation, and the receiver's answer. It is skipped if the receiver accepts the next one. Otherwise
+    /// the Destination's settings are at fault, and both are sent again.
     refused: Option<(Message<P>, String)>,
     /// Number of Observations that are still sent one by one, since the receiver refused them as a batch.
     left_to_send_singly: usize,
     /// Size of the last message, if it failed. The next one has the same Observations, so that the receiver knows it.
     retry_batch_size: Option<usize>,
-    /// Position up to which all is sent, until [`Self::take_progress`] takes it.
+    /// Checkpoint up to which all is sent, until [`Self::take_progress`] takes it.
     committed: Option<P>,
-    /// Earliest time of the next chat message, or of the next batch.
     not_before: Option<Instant>,
     failures: u32,
     retry_at: Option<Instant>,
 }
 
 impl<P: Clone> Outbox<P> {
+    /// Creates a Destination's empty queue of Observations and watch checkpoints (`P`).
     #[must_use]
     pub fn new(batching: Batching) -> Self {
         Self {
@@ -130,6 +124,7 @@ impl<P: Clone> Outbox<P> {
         self.bytes() < free_bytes.min(MAX_QUEUE_BYTES)
     }
 
+    /// Adds an Observation to the next summary message of a chat, or else to the end of the queue.
     pub fn push(&mut self, item: Item) {
         match self.batching {
             Batching::Digest(_) => self.next_digest.add(item),
@@ -140,7 +135,7 @@ impl<P: Clone> Outbox<P> {
         }
     }
 
-    /// Appends a watch position to the queue. It is committed once all Observations before it are sent.
+    /// Appends a watch checkpoint to the queue. It is committed once all Observations before it are sent.
     pub fn mark_position(&mut self, position: P) {
         if matches!(self.queue.back(), Some(Entry::Position(_))) {
             self.queue.pop_back();
@@ -149,7 +144,7 @@ impl<P: Clone> Outbox<P> {
         self.commit_if_idle();
     }
 
-    /// Returns the position up to which all Observations are sent, if that has changed since the last call.
+    /// Returns the watch checkpoint up to which all Observations are sent, if that has changed since the last call.
     pub const fn take_progress(&mut self) -> Option<P> {
         self.committed.take()
     }
@@ -166,7 +161,7 @@ impl<P: Clone> Outbox<P> {
         !self.is_empty() || self.refused.is_some()
     }
 
-    /// Returns whether no Observation is queued, neither singly nor in the next chat message. Positions don't count.
+    /// Returns whether no Observation is queued, neither singly nor in the next chat message. Checkpoints don't count.
     fn is_empty(&self) -> bool {
         let is_item = |entry: &Entry<P>| matches!(entry, Entry::Item(_));
         self.next_digest.is_empty() && !self.queue.iter().any(is_item)
@@ -181,7 +176,7 @@ impl<P: Clone> Outbox<P> {
     #[must_use]
     pub fn is_due(&self, now: Instant) -> bool {
         let is_future = |at: Option<Instant>| at.is_some_and(|at| at > now);
-        // After a refusal, the next Observation skips the backoff: its answer shows whether the receiver refuses all.
+        // After a refusal, the next Observation skips the backoff, to test whether only the refused one is at fault.
         let is_backing_off =
             is_future(self.retry_at) && (self.refused.is_none() || self.is_empty());
         self.has_pending()
@@ -190,7 +185,7 @@ impl<P: Clone> Outbox<P> {
             && !is_backing_off
     }
 
-    /// Returns the next message and marks it as in flight, if one is due and no other is in flight.
+    /// Returns the content of the next message if one is due, and keeps it in flight with its watch checkpoint.
     pub fn next(&mut self, now: Instant) -> Option<Digest> {
         if !self.is_due(now) {
             return None;
@@ -216,10 +211,10 @@ impl<P: Clone> Outbox<P> {
         Some(digest)
     }
 
-    /// Processes the result of the message in flight; `answer` is the receiver's text.
+    /// Processes the result of the message in flight. Acceptance commits its watch checkpoint. A failure is retried.
     ///
-    /// A refused batch is resent one by one. A single refused Observation is set aside. If the receiver accepts the
-    /// next one, the refused one is skipped and returned. If not, both are queued again.
+    /// A refused (permanently rejected) batch is resent one by one. A single refused Observation is set aside. If the
+    /// receiver accepts the next one, the refused one is dropped and is the result. If not, both are requeued.
     pub fn on_answer(
         &mut self,
         now: Instant,
@@ -276,7 +271,7 @@ impl<P: Clone> Outbox<P> {
         self.retry_at = Some(now + retry_delay(self.failures, retry_after));
     }
 
-    /// Takes up to `max_items` Observations from the queue, with the last position that they reach.
+    /// Takes up to `max_items` Observations from the queue, with the watch checkpoint to commit once they are sent.
     fn take_message(&mut self, max_items: usize) -> Message<P> {
         let mut digest = Digest::default();
         let (mut bytes, mut position) = (0, None);
@@ -298,7 +293,7 @@ impl<P: Clone> Outbox<P> {
         Message { digest, position }
     }
 
-    /// Returns a message that wasn't accepted to the front of the queue, or merges it into the next chat message.
+    /// Puts an unaccepted message back at the front of the queue, or merges it into a chat's next summary message.
     fn requeue(&mut self, message: Message<P>) {
         if let Some(position) = message.position {
             self.queue.push_front(Entry::Position(position));
@@ -314,7 +309,7 @@ impl<P: Clone> Outbox<P> {
         }
     }
 
-    /// Empties the queue if its last entry is a position, and returns that.
+    /// Empties the queue if it ends with a watch checkpoint, and returns that. The queue must hold only checkpoints.
     fn take_last_position(&mut self) -> Option<P> {
         let Entry::Position(position) = self.queue.back()? else {
             return None;
@@ -324,7 +319,7 @@ impl<P: Clone> Outbox<P> {
         Some(position)
     }
 
-    /// Commits the last position in the queue, if every Observation is sent.
+    /// Commits the newest watch checkpoint in the queue, if no Observation is queued, in flight or awaiting a retry.
     fn commit_if_idle(&mut self) {
         if self.is_empty()
             && self.in_flight.is_none()

@@ -11,11 +11,9 @@ const MAX_VALUES: usize = 100_000;
 /// Gateways send for the cores, and take up to 1 MiB.
 const MAX_ITEM_BYTES: usize = 900 * 1_024;
 
-/// Number of Destinations after which an event isn't sent on: one of them leads back to an Ingestor, and the event
-/// would go round without end.
+/// Number of Destinations after which an event is dropped: one of them leads back to an Ingestor, which is a loop.
 const MAX_HOPS: u32 = 3;
 
-/// Decision of a Destination about an Observation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Choice {
     Send,
@@ -39,8 +37,7 @@ impl Rules {
     /// Compiles the CEL expressions of a Destination.
     ///
     /// # Errors
-    /// An expression doesn't compile. The error has the field of the first such expression, and the place of the
-    /// mistake.
+    /// An expression doesn't compile. The error has the first such field, and the place of the mistake.
     pub fn new(spec: &DestinationSpec) -> Result<Self, (&'static str, cel::SyntaxError)> {
         let scope = Scope::default().with(Variable::Event);
         let compile = |field, text: Option<&String>| {

@@ -22,8 +22,7 @@ pub enum Ask {
         limit: usize,
         token: Option<Box<str>>,
     },
-    /// Asks for a watch of the changes after a `resourceVersion`. The watch is reported through [`Feed::on_watch_opened`],
-    /// [`Feed::on_watch_event`] and [`Feed::on_watch_ended`].
+    /// Asks for a watch of the changes after a `resourceVersion`. [`Feed::on_watch_opened`] reports its start.
     Watch(Version),
     /// Asks whether the API server has the kind of the followed objects at all. The answer goes to [`Feed::on_discovery`].
     Find,
@@ -56,7 +55,6 @@ pub enum Found {
     /// The API server serves the kind, but can't list or watch it.
     Unwatchable,
     Kind {
-        /// True if the kind's objects are in namespaces.
         namespaced: bool,
     },
 }
@@ -66,17 +64,12 @@ pub enum Found {
 pub enum Trouble {
     /// The right for this verb is missing. The verb `get` is only needed for logs.
     Forbidden(&'static str),
-    /// The API server doesn't serve the kind.
     NoKind,
-    /// The kind can't be listed and watched.
     Unwatchable,
     /// The kind's objects are in no namespace, but the source asks for those of one namespace.
     NoNamespace,
-    /// The API server refuses the request.
     Refused(String),
-    /// The API server doesn't answer.
     Lost(String),
-    /// The journal has no room for more events.
     Full(String),
     /// No gateway accepts events from the source at present.
     NoGateway(String),
@@ -86,7 +79,6 @@ pub enum Trouble {
     OldGateway(String),
 }
 
-/// State of a source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FeedState {
     /// The API server hasn't answered yet since this core began to follow the Ingestor's objects or logs.

@@ -8,11 +8,10 @@
 //!                        └───────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! Where deletions count, the list after 410 is compared with the objects as they were (`sweep`).
+//! If deletions become events, the list after 410 is compared with an old snapshot (`deletion_scan`).
 //!
-//! Two things go on side by side: one question to the API server, and one batch on its way to the
-//! journal. What is read ahead of the journal is bounded. If the journal doesn't take a batch, whatever
-//! was read ahead is dropped, and the source goes on from the last position that the journal has.
+//! One request to the API server and one append to the journal run at a time. Reading ahead of the journal is bounded.
+//! If an append fails, the source drops what it read ahead, and resumes from the committed position.
 
 mod list;
 #[cfg(test)]
@@ -32,14 +31,12 @@ use crate::{
 /// Maximum number of objects in a page and in a batch for the journal, as in Kubernetes' own clients.
 pub const MAX_BATCH_OBJECTS: usize = 500;
 
-/// Size of a full batch of objects for the journal, in bytes. Pages of lists are made about as large:
-/// [`MAX_BATCH_OBJECTS`] objects of 2 KiB each, or fewer larger ones. An Ingestor that reads a list needs four times as
-/// much memory: for two batches, and for a page once as text and once as parsed objects.
+/// Size of a full batch, and about that of a list page, in bytes: [`MAX_BATCH_OBJECTS`] objects of 2 KiB. Reading a
+/// list needs four times as much memory: for two batches, and for a page as text and as parsed objects.
 pub const MAX_BATCH_BYTES: usize = 1024 * 1024;
 
-/// Maximum size of a page of a list, in bytes. API servers limit the number of objects in a page and not its bytes,
-/// so that it may be far longer than the pages before it. A single object always fits: etcd stores at most 1.5 MiB
-/// of it, and JSON needs at most six bytes for each of these.
+/// Maximum size of a page of a list, in bytes. API servers limit only the number of objects, so a page may be far
+/// longer than earlier ones. One object always fits: etcd stores at most 1.5 MiB, and JSON is at most 6 times that.
 pub const MAX_PAGE_BYTES: usize = 16 * 1024 * 1024;
 
 /// If a page of a list was too long to read, the next try asks for a page with this many times fewer objects.
@@ -48,20 +45,16 @@ const PAGE_SHRINK_FACTOR: usize = 4;
 /// The first page is small, since the largest objects have 1.5 MiB. The size of its objects determines the next pages.
 const FIRST_PAGE_LIMIT: usize = 16;
 
-/// How long a source asks the API server to keep a watch open. An open watch goes on after the right to it is
-/// withdrawn, so it must end soon.
+/// Requested duration of a watch. It is short, because an open watch outlives a revoked RBAC permission.
 pub const WATCH_TIMEOUT: Duration = Duration::from_secs(55);
 
-/// Shortest and longest wait of a source after a failure of the API server. With its jitter, a thousand sources
-/// don't come back at one moment after an outage.
+/// Minimum and maximum backoff after an API failure. Jitter spreads the retries of many sources after an outage.
 const API_BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
 
-/// Shortest and longest wait of a source after the journal didn't take a batch of objects. A full journal has room
-/// again when Observations were written, not sooner.
+/// Minimum and maximum backoff after a failed append. A full journal has room only after Observations were written.
 const JOURNAL_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(10));
 
-/// How long a source waits when only people can help, for example because it lacks a right. The wait is short, so
-/// that the source goes on soon after somebody has granted the right.
+/// Wait after an error that a person must fix. It is short, so that the source resumes soon after an RBAC grant.
 const STALLED_WAIT: Duration = Duration::from_secs(10);
 
 /// Number of successive failures of the API server from which the status reports them. Fewer mostly end by themselves.
@@ -71,7 +64,7 @@ const REPORT_AFTER_FAILURES: u32 = 4;
 enum Step {
     /// The next request asks for the current `resourceVersion`.
     GetVersion,
-    /// The next request continues from `Feed::position`: with the next page of a list, or with a watch.
+    /// The next request continues from `Feed::read_position`: with the next page of a list, or with a watch.
     Continue,
     /// The next request asks whether the API server has the kind at all, since it has denied this verb.
     Discover(&'static str),
@@ -118,14 +111,13 @@ pub struct Feed {
     page_limit: usize,
     /// True if a gap was recorded for the current list, so that its pages don't count as one gap each.
     is_gap_recorded: bool,
-    /// Finds deleted objects: those in an earlier list that aren't in the list that is being read. Until that is
-    /// done, `progress` doesn't change, so that another core would begin with this list again.
+    /// Search for deleted objects. Until it ends, nothing is committed, so that another core would repeat the list.
     sweep: Option<Sweep>,
-    /// Version of an earlier list whose sweep is over: it is done, or the API server has dropped that list.
+    /// Version of the snapshot whose deletion scan is over: it is done, or the API server has dropped the snapshot.
     swept_version: Option<Version>,
-    /// Position from which to watch. Set if the current list is read to its end while its sweep still runs.
+    /// Position from which to watch. Set if the last page of the list is read while the deletion scan still runs.
     position_after_sweep: Option<WatchPosition>,
-    /// True if the API server has answered anything yet.
+    /// True once any request has ended, with an answer or a failure.
     has_answered: bool,
     /// `resourceVersion` that the API server last named as its current one.
     server_version: Version,
@@ -139,7 +131,8 @@ pub struct Feed {
 }
 
 impl Feed {
-    /// Creates a feed that continues from `progress`, which may be that of another core.
+    /// Creates the list/watch state machine for one kind of objects. It resumes from `progress`, which may be that of
+    /// another core, and whose `place` is the position in the watch or list.
     #[must_use]
     pub fn new(following: Following, progress: Progress) -> Self {
         let is_new = progress.place.is_none();
@@ -169,7 +162,8 @@ impl Feed {
         }
     }
 
-    /// Returns the next request for the API server, if one is due. Only one request is open at a time.
+    /// Returns the next request for the API server, if one is due and none is open. `Look` gets the current
+    /// `resourceVersion`, and `Find` is a discovery request. A position is `After` a version or `Within` a list.
     pub fn next_request(&mut self, now: Instant) -> Option<Ask> {
         if let Step::Waiting(until) = self.step
             && until <= now
@@ -223,17 +217,19 @@ impl Feed {
         self.buffer.objects.len() < MAX_BATCH_OBJECTS && self.buffer.bytes < MAX_BATCH_BYTES
     }
 
-    /// Returns the next objects for the journal. `None`: there are none, or the previous batch has no answer yet.
+    /// Returns the buffered objects for the journal. `None`: there are none, or the previous batch isn't acknowledged.
     pub fn take_batch(&mut self) -> Option<Vec<Object>> {
         if self.in_flight.is_some() || self.buffer.objects.is_empty() {
             return None;
         }
         let buffer = std::mem::take(&mut self.buffer);
-        self.in_flight = Some((buffer.objects.len() as u64, buffer.checkpoint));
+        let object_count = buffer.objects.len() as u64;
+        self.in_flight = Some((object_count, buffer.checkpoint));
         Some(buffer.objects)
     }
 
-    /// Returns when to call `on_tick` and `next_request`, even if the API server sends nothing until then.
+    /// Returns when to call `on_tick` and `next_request`: when a backoff ends, or when a quiet watch has stayed open
+    /// long enough to count as accepted by the API server, which would have refused it sooner.
     #[must_use]
     pub fn next_wakeup(&self) -> Option<Instant> {
         match self.step {
@@ -251,7 +247,6 @@ impl Feed {
         }
     }
 
-    /// Returns whether objects were read that still have to be sent to the journal.
     #[must_use]
     pub const fn has_objects(&self) -> bool {
         !self.buffer.objects.is_empty()
@@ -263,7 +258,7 @@ impl Feed {
         &self.progress
     }
 
-    /// Returns whether the source is starting, is up to date, is catching up, or is stalled by an error (`Stands`).
+    /// Returns whether the source is starting (`Begins`), up to date (`Follows`), catching up, or stalled (`Stands`).
     #[must_use]
     pub fn state(&self) -> FeedState {
         let trouble = self.api_trouble.as_ref().or(self.journal_trouble.as_ref());
@@ -275,8 +270,8 @@ impl Feed {
         }
     }
 
-    /// Processes the answer to [`Ask::Look`]: the API server's current `resourceVersion`. If that is lower than one
-    /// that was already seen, etcd was restored from a backup, and the source starts over.
+    /// Takes the API server's current `resourceVersion`. A new source then watches `After` it, or begins `Within` a
+    /// list. If the version is lower than one seen before, etcd was restored from a backup, and the source starts over.
     pub fn on_current_version(&mut self, now: Now, version: Version) {
         self.has_answered = true;
         self.server_version = version;
@@ -295,7 +290,8 @@ impl Feed {
         }
     }
 
-    /// Handles a request that got no usable answer from the API server. `jitter` is random, from 0 to 1.
+    /// Chooses the next step after a failed API request. `Forgotten` is 410 Gone, `Denied` is 403, `Refused` is any
+    /// other permanent error, `TooLong` is an oversized page, and `Lost` is transient. `jitter` is random, from 0 to 1.
     pub fn on_failure(&mut self, now: Now, failure: Failure, jitter: f64) {
         self.has_answered = true;
         self.is_watch_granted = false;
@@ -334,7 +330,8 @@ impl Feed {
         }
     }
 
-    /// Processes the answer to [`Ask::Find`], which tells whether a denied request lacked the RBAC right or the kind.
+    /// Stalls the source with the cause of a 403, by the answer to a discovery request: the kind doesn't exist, can't
+    /// be watched, or is cluster-scoped (`NoNamespace`). Otherwise an RBAC permission is missing.
     pub fn on_discovery(&mut self, now: Now, discovery: Found) {
         let Step::AwaitsDiscovery(verb) = self.step else {
             return;
@@ -349,7 +346,7 @@ impl Feed {
         self.stall(now, trouble);
     }
 
-    /// Records that the journal has stored the batch in flight, and adds it to the count of sent objects.
+    /// Acknowledges the batch in flight: counts its objects as sent (`told`), and commits the position after it.
     /// `too_large` is the number of objects that the journal left out because of their size.
     pub fn on_appended(&mut self, now: Now, too_large: u64) {
         if too_large > 0 {
@@ -359,11 +356,13 @@ impl Feed {
             self.progress.told = self.progress.told.saturating_add(count);
             (self.journal_failures, self.journal_trouble) = (0, None);
             self.commit(checkpoint);
+            // Bookmarks may have advanced the position further while the batch was in flight.
             self.commit_if_idle();
         }
     }
 
-    /// Handles a batch that the journal didn't take in full. Whatever was read ahead is dropped, and read again later.
+    /// Handles a failed append to the journal: drops all unstored objects, rewinds to the committed position (`place`),
+    /// and backs off. The objects are then read again.
     pub fn on_append_failed(&mut self, now: Now, trouble: Trouble, jitter: f64) {
         self.in_flight = None;
         self.buffer = Buffer::default();
@@ -383,10 +382,11 @@ impl Feed {
         self.buffer.objects.push(object);
     }
 
-    /// Records that changes were read up to `position`. It is committed once the journal has the buffered objects.
+    /// Records that changes were read up to `position`, with the time at which the source was last in sync. Both are
+    /// committed once the journal has the buffered objects.
     fn advance_to(&mut self, now: Now, position: WatchPosition) {
         let time = match (&position, self.last_synced_at) {
-            // During a relist after 410 Gone, changes are still missing, so the old time stays until the last page.
+            // A list with a lower bound (`above`) is a relist after 410 Gone. The source is out of sync until it ends.
             (WatchPosition::Within(list), Some(time)) if list.above.is_some() => time,
             _ => now.wall,
         };
@@ -406,7 +406,8 @@ impl Feed {
         }
     }
 
-    /// Stores the checkpoint's position and time as the progress from which another core would continue.
+    /// Commits a checkpoint: the `resourceVersion` or list page from which another core would resume (`place`), and the
+    /// time at which the source was last in sync.
     fn commit(&mut self, checkpoint: Option<Checkpoint>) {
         if let Some((position, time)) = checkpoint {
             (self.progress.place, self.progress.time) = (Some(position), Some(time));

@@ -1,5 +1,4 @@
-//! Follows the Kubernetes objects of one kind: decides what to ask the API server next, which objects go to the
-//! journal, and from where another core continues.
+//! Follows the objects of one kind: decides the next API request, what goes to the journal, and where a core resumes.
 //!
 //! ```text
 //!            ask ──▶ look, page, watch ──▶ API server ──▶ objects
@@ -8,8 +7,8 @@
 //!                └──▶ journal ──stored──▶ the position from which another core goes on
 //! ```
 //!
-//! Nothing here does I/O or reads a clock. `object` reads what an API server sends, `position` is how far
-//! a source is, `feed` decides. `tails` does the same for lines of logs, whose Pods come from a `Feed`.
+//! Nothing here does I/O or reads a clock. `object` parses the API server's answers, `position` is how far a source is,
+//! and `feed` decides. `tails` does the same for log lines, whose Pods come from a `Feed`.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
@@ -31,8 +30,7 @@ pub use position::{Following, Gap, Initial, List, Missed, Now, Progress, Scope, 
 /// Number of successive refusals of the journal from which the status reports them. One mostly ends by itself.
 const REPORT_AFTER_REFUSALS: u32 = 2;
 
-/// Returns the exponential backoff after `failures` in a row. `jitter`, from 0 to 1, shortens it by up to a quarter,
-/// so that many sources don't retry at the same moment.
+/// Returns the exponential backoff after `failures` in a row. `jitter` (0 to 1) spreads retries: it cuts up to 25 %.
 fn backoff(failures: u32, (min, max): (Duration, Duration), jitter: f64) -> Duration {
     let doubled = min.saturating_mul(1 << failures.saturating_sub(1).min(16));
     doubled.min(max).mul_f64(0.75 + 0.25 * jitter)

@@ -1,5 +1,4 @@
-//! Parses lists and watches as an API server sends them. An object's JSON stays as it is, except for
-//! `metadata.managedFields`, which is often half of it and of no use to a mapping.
+//! Parses lists and watches. An object's JSON loses only `metadata.managedFields`, often half of it and of no use.
 
 use std::fmt;
 
@@ -37,7 +36,6 @@ impl Object {
     }
 }
 
-/// A page of a list of Kubernetes objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
     pub objects: Vec<Object>,
@@ -52,13 +50,11 @@ pub struct Page {
 pub enum WatchEvent {
     /// An object was made, or has begun to match the selectors.
     Added(Object),
-    /// An object was changed.
     Modified(Object),
     /// An object has gone, or doesn't match the selectors any more.
     Deleted(Object),
     /// A bookmark of the Kubernetes API: the watch has sent all changes up to this version.
     Bookmark(Version),
-    /// The API server ends the watch with an error.
     Error {
         /// HTTP status of the error: 410 if the API server has dropped the changes.
         code: u16,
@@ -236,6 +232,7 @@ fn parse_object(
     })
 }
 
+/// Appends an object's `metadata` as JSON to `output`, without the field `managedFields`.
 fn write_without_managed_fields(into: &mut Vec<u8>, metadata: &RawValue) -> Result<(), Unreadable> {
     let Fields(fields) = serde_json::from_str(metadata.get())?;
     let mut inner = Vec::with_capacity(metadata.get().len());
@@ -248,7 +245,7 @@ fn write_without_managed_fields(into: &mut Vec<u8>, metadata: &RawValue) -> Resu
     Ok(())
 }
 
-/// Writes the name of the next field of a JSON object to `body`; the first name also begins the object.
+/// Writes `{` if `body` is empty and `,` otherwise, and then a JSON key with its colon.
 fn write_field_name(body: &mut Vec<u8>, name: &str) -> Result<(), Unreadable> {
     body.push(if body.is_empty() { b'{' } else { b',' });
     serde_json::to_writer(&mut *body, name)?;

@@ -76,7 +76,6 @@ struct Run {
     exit_code: i32,
 }
 
-/// The parts of a Pod's status that matter for its logs.
 #[derive(Debug)]
 pub(crate) struct PodLogs {
     pub(crate) name: Box<str>,

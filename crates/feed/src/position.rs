@@ -16,7 +16,6 @@ pub enum Initial {
     Emit,
 }
 
-/// Namespaces in which a source follows the objects of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     Namespace,
@@ -45,8 +44,7 @@ pub enum WatchPosition {
 /// List of objects that a source is reading page by page.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct List {
-    /// The `resourceVersion` of the list's first page, after which a watch then continues: later pages may be
-    /// newer, but none is older. `None`: no page was read yet.
+    /// `resourceVersion` of the first page, once that is read. The watch starts there, since no later page is older.
     pub first: Option<Version>,
     /// `resourceVersion` up to which the journal had all changes of the objects when this list was begun. Objects
     /// that haven't changed since then are left out. `None`: the journal gets all objects of the list.
@@ -58,14 +56,11 @@ pub struct List {
 /// Changes that an Ingestor may have missed of the objects or logs that it follows, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Missed {
-    /// Intermediate versions of objects. The API server didn't have all changes any more when they were to be read,
-    /// so the journal gets each changed object only as it is now.
+    /// Intermediate versions of objects. The API server had dropped them, so the journal gets only the latest state.
     Replaced,
-    /// The API server has gone back to an earlier version, as after a restore of its etcd. Changes around
-    /// that time may be missing.
+    /// Changes around the time when the API server went back to an earlier version, as after a restore of etcd.
     Restored,
-    /// Deletions of objects. They are found by comparing an earlier list of the objects with the current one, which
-    /// may miss some, and is impossible if the API server doesn't have the earlier one any more.
+    /// Deletions. Comparing an old snapshot with the current list may miss some, and fails if the snapshot is gone.
     Deletions,
     /// Objects or log lines were larger than an event may be.
     TooLarge,
@@ -83,8 +78,7 @@ pub struct Gap {
     pub until: Millis,
 }
 
-/// How far a source has read, which is stored so that another core can continue. All fields belong together: a
-/// source that continues from `place` must also continue with these counts.
+/// How far a source has read, so that another core can resume. `place` and the counts must be stored together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// Position in the changes of the followed objects from which to continue; `None`: nothing was read yet.
@@ -119,8 +113,8 @@ impl Gap {
 }
 
 impl WatchPosition {
-    /// Returns the newest `resourceVersion` that the source has seen. The API server must have reached it, unless
-    /// it was restored to an earlier state.
+    /// Returns the newest `resourceVersion` that the source has seen: that of its watch, or within a list the newer of
+    /// two: that of the `first` page, and the last one synced before the list (`above`).
     pub(crate) fn newest_version(&self) -> Version {
         match self {
             Self::After(version) => *version,
@@ -128,8 +122,9 @@ impl WatchPosition {
         }
     }
 
-    /// Returns the position from which to list after 410 Gone. An expired list continues with the answer's `token`,
-    /// or restarts without one. An expired watch is followed by a list of the objects newer than (`above`) its version.
+    /// Returns the position from which to list after 410 Gone. An expired list continues if the answer has a continue
+    /// `token`. Otherwise it restarts, and forgets the version of its `first` page. An expired watch is followed by a
+    /// list of the objects newer than (`above`) the watch's version.
     pub(crate) fn list_after_expiry(expired: Option<Self>, token: Option<Box<str>>) -> Self {
         Self::Within(match expired {
             Some(Self::Within(list)) => List {

@@ -1,8 +1,6 @@
-//! Finds the objects that were deleted while no watch was open. It compares an earlier list of the objects with
-//! today's, page by page.
+//! Finds the objects that were deleted while no watch was open, by comparing an old snapshot with the current list.
 //!
-//! Servers list objects in the order of their keys. So what comes in one list, and not at its place in the
-//! other, is only in the one. In memory are one page of earlier objects, and the keys of one of today's.
+//! Both lists are sorted by key, so they are merged page by page. Memory holds one old page and one page of keys.
 
 use std::collections::VecDeque;
 
@@ -23,7 +21,7 @@ type KeyAndUid = (Box<str>, Box<str>);
 
 #[derive(Debug, Default)]
 pub(crate) struct Sweep {
-    /// `resourceVersion` of the earlier list.
+    /// `resourceVersion` of the old snapshot.
     pub(crate) version: Version,
     earlier: VecDeque<Object>,
     earlier_remaining: Remaining,
@@ -38,6 +36,7 @@ impl Remaining {
 }
 
 impl Sweep {
+    /// Starts a search for the objects that existed at `snapshot_version` and are missing from the current list.
     pub(crate) fn new(version: Version) -> Self {
         Self {
             version,
@@ -49,7 +48,7 @@ impl Sweep {
         self.earlier.is_empty() && self.earlier_remaining != Remaining::Nothing
     }
 
-    /// Returns the token for the next page of the earlier list; `None` for the first page.
+    /// Returns the continue token for the old snapshot's next page; `None` before the first page and after the last.
     pub(crate) fn earlier_token(&self) -> Option<Box<str>> {
         match &self.earlier_remaining {
             Remaining::After(token) => Some(token.clone()),
@@ -57,12 +56,12 @@ impl Sweep {
         }
     }
 
-    /// Returns whether the earlier list is fully compared with the current one.
+    /// Returns whether the old snapshot is fully compared with the current list.
     pub(crate) fn is_done(&self) -> bool {
         self.earlier.is_empty() && self.earlier_remaining == Remaining::Nothing
     }
 
-    /// Adds a page of the earlier list. Returns the objects that are now known to be deleted.
+    /// Adds a page of the old snapshot. Returns the objects that the current list is now known to lack: deleted ones.
     pub(crate) fn add_earlier_page(&mut self, page: Page) -> Vec<Object> {
         self.earlier = page.objects.into();
         self.earlier_remaining = Remaining::from_token(page.next);
@@ -78,8 +77,7 @@ impl Sweep {
         self.take_deleted()
     }
 
-    /// Compares the earlier and the current list, both sorted by key, as far as both were read. Returns the objects
-    /// that are only in the earlier one.
+    /// Merges the old snapshot and the current list by key, as far as both were read. Returns the deleted objects.
     fn take_deleted(&mut self) -> Vec<Object> {
         let mut deleted = Vec::new();
         while let Some(object) = self.earlier.front() {

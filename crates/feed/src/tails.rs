@@ -1,5 +1,4 @@
-//! Follows the logs of containers: decides which log to read next, which lines go to the journal, and from where
-//! another core continues.
+//! Follows container logs: decides which to read next, which lines go to the journal, and where another core resumes.
 //!
 //! ```text
 //!  Pods ──▶ tails ──▶ next_log: one log to read ──▶ API server ──▶ lines
@@ -7,9 +6,8 @@
 //!             └── appended ◀── journal ◀── batch ◀──────────────────┘
 //! ```
 //!
-//! A log is read from the second of the last line that the journal has, since servers take whole seconds. What
-//! comes up to that line is passed over. If it doesn't come, its file was rotated away, and lines may be
-//! missing.
+//! A log is read from the second of its last stored line, since servers take whole seconds. Lines up to that one are
+//! skipped. If it doesn't come, its file was rotated away, and lines may be missing.
 
 mod containers;
 mod read;
@@ -36,25 +34,21 @@ pub const MAX_FOLLOWED: usize = 500;
 /// Maximum number of containers that are remembered. Those beyond [`MAX_FOLLOWED`] are followed when others have gone.
 const MAX_KNOWN: usize = 10_000;
 
-/// Maximum number of containers of which the Ingestor's status remembers that they have ended for good, so that no
-/// core sends their log lines again.
+/// Maximum number of finished containers that the Ingestor's status lists, so that no core sends their lines again.
 const MAX_ENDED: usize = 1_000;
 
 /// Shortest and longest wait before a log that couldn't be read is tried again.
 const FAILURE_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(20));
 
-/// Shortest and longest wait after the end of a log that was followed. Mostly its container has ended, too, and the
-/// Pod's status shows that within seconds. Without the wait, the source could get the log of the restarted
-/// container before it knows of the restart.
+/// Minimum and maximum wait after a followed log ends. Mostly its container has ended too, which the Pod's status shows
+/// within seconds. Without the wait, the source could read a restarted container's log before it knows of the restart.
 const ENDED_BACKOFF: (Duration, Duration) = (Duration::from_secs(5), FAILURE_BACKOFF.1);
 
-/// Largest difference, in nanoseconds, between the times of two lines that may stand in a log in the wrong order.
-/// At most `MAX_HELD_LINES` lines are out of order.
+/// Limits for lines that a log has out of order: the difference of their times, and their number.
 const REORDER_NANOS: i64 = 1_000_000_000;
 const MAX_HELD_LINES: usize = 1_000;
 
-/// Maximum size, in bytes, of the log lines that are held back after a log was opened again, until it is clear
-/// whether they were read before. It is the size of the longest line.
+/// Maximum size of the possible repeats that a reopened log holds back, in bytes: that of the longest line.
 const MAX_HELD_BYTES: usize = 256 * 1024;
 
 /// If one log can't be read this many times in a row, the Ingestor's status says that its logs are read late.
@@ -63,8 +57,7 @@ const REPORT_AFTER_FAILURES: u32 = 3;
 /// How often to check that the right to read logs is still granted. An open log goes on after it is withdrawn.
 const PROBE_EVERY: Duration = Duration::from_secs(55);
 
-/// How often to report again that an Ingestor selects more containers than can be followed, in milliseconds. The
-/// Ingestor's status shows each report for ten minutes, so repeated ones keep it there while it is true.
+/// Milliseconds between reports of too many containers. The status shows each report for only ten minutes.
 const REPORT_OVERFLOW_EVERY: i64 = 5 * 60 * 1_000;
 
 /// How long to wait when the right to read logs is missing.
@@ -108,7 +101,6 @@ pub struct TailsProgress {
     pub gap: Option<Gap>,
 }
 
-/// A line of a container's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
     pub container: Container,
@@ -121,7 +113,6 @@ pub struct Line {
     pub is_truncated: bool,
 }
 
-/// Request for the log of a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogRequest {
     pub container: Container,
@@ -160,13 +151,11 @@ enum Step {
 struct OpenLog {
     restarts: u32,
     follows: bool,
-    /// Last line that had been read when the log was opened again. The API server sends some earlier lines once
-    /// more, and they are skipped up to this one. `None`: there is nothing to skip any more, or this line isn't
-    /// in the log now.
+    /// Last line read before the log was reopened. The API server repeats earlier lines, which are skipped up to this
+    /// one. `None`: nothing is left to skip, or the log no longer has this line.
     skip_until: Option<Mark>,
     last_received: Option<Mark>,
-    /// True if the answer ended with a text that doesn't begin with a time. API servers send such a text if
-    /// something fails in the middle of an answer.
+    /// True if the answer ended with a text without a timestamp, as API servers send after a failure in mid-stream.
     ends_with_error: bool,
     /// Last line of the container that had been read when this log was opened.
     last_read_at_open: Option<LineCursor>,
@@ -189,12 +178,10 @@ struct Tail {
     /// Restart count of the container's last run whose log was followed until the API server ended its answer. The
     /// log may still have more lines: the answer also ends if the connection to the container's node is lost.
     followed_to_end: Option<u32>,
-    /// True if the log of the container's present run has ended after the last line that was read. If the container
-    /// still runs, more lines may follow.
+    /// True if the current run's log ended after the last line that was read. A running container may write more.
     is_at_end: bool,
     step: Step,
-    /// Lines that may be repetitions, since `skip_until` hasn't come yet. If it comes, they were read before, too, and
-    /// are dropped. If the log doesn't have it any more, they are new.
+    /// Lines that came before `skip_until`. They are dropped as repeats if it comes, and are new if the log lacks it.
     held_lines: Vec<Line>,
     failures: u32,
 }
@@ -221,9 +208,8 @@ pub struct Tails {
     in_flight: Option<InFlight>,
     is_denied: bool,
     is_pod_list_complete: bool,
-    /// Time since when there are more containers than the source can follow.
+    /// Since when there are more containers than [`MAX_FOLLOWED`].
     overflow_since: Option<Millis>,
-    /// True if reading a log fails repeatedly.
     is_failing: bool,
     /// If true, it is checked now which log can be read next; otherwise at `scan_at`.
     needs_scan: bool,
@@ -276,13 +262,13 @@ impl Tails {
         self.buffer.len() < MAX_BATCH_OBJECTS && self.buffer_bytes < MAX_BATCH_BYTES
     }
 
-    /// Returns whether log lines were read that still have to be sent to the journal.
     #[must_use]
     pub const fn has_lines(&self) -> bool {
         !self.buffer.is_empty()
     }
 
-    /// Returns the next log lines for the journal, if there are any and no batch is on its way.
+    /// Returns the buffered log lines for the journal, unless a batch is in flight. Remembers the cursor of each
+    /// container's last line, to commit it when the batch is acknowledged.
     pub fn take_batch(&mut self) -> Option<Vec<Line>> {
         if self.in_flight.is_some() || self.buffer.is_empty() {
             return None;
@@ -290,6 +276,7 @@ impl Tails {
         let lines = std::mem::take(&mut self.buffer);
         self.buffer_bytes = 0;
         let cursor_of = |line: &Line| (line.container.clone(), line.cursor());
+        // Collected into a map, later lines overwrite earlier ones of the same container.
         let last_lines = lines.iter().map(cursor_of);
         let oldest = lines.iter().map(|line| line.mark.millis()).min();
         self.in_flight = Some(InFlight {
@@ -300,8 +287,8 @@ impl Tails {
         Some(lines)
     }
 
-    /// Records that the journal has stored the batch in flight: counts its lines, and advances each container's cursor.
-    /// `too_large` is the number of lines that the journal left out because of their size.
+    /// Acknowledges the batch in flight: counts its lines as sent (`told`), and commits each container's `last` line. A
+    /// container with new lines no longer counts as `ended`. `too_large` counts the lines left out for their size.
     pub fn on_appended(&mut self, now: Now, too_large: u64) {
         self.to_reread.clear();
         (self.journal_failures, self.journal_trouble) = (0, None);
@@ -323,8 +310,8 @@ impl Tails {
         self.prune_progress();
     }
 
-    /// Handles a batch that the journal didn't take in full. All logs are read again from their last stored lines.
-    /// The lines of containers that are gone can't be read again, and are recorded as a gap.
+    /// Handles a failed append to the journal: drops all unstored lines, and rewinds each log to its last stored line
+    /// after a backoff. The lines of containers that are gone can't be read again, and are reported as missed (a gap).
     pub fn on_append_failed(&mut self, now: Now, trouble: Trouble, jitter: f64) {
         let batch = self.in_flight.take().unwrap_or_default();
         let buffer = std::mem::take(&mut self.buffer).into_iter();
@@ -351,7 +338,7 @@ impl Tails {
         self.needs_scan = true;
         let followed = self.tails.iter_mut().filter(|(_, tail)| tail.is_followed);
         for (container, tail) in followed {
-            // Only the run in the stored progress counts as completed: a finished container may have restarted since.
+            // Only a committed run (a restart count) counts as fully read: the container may have restarted.
             let completed_run = self.progress.ended.get(container).copied();
             tail.last_read = tail.last_stored;
             (tail.completed_run, tail.followed_to_end) = (completed_run, completed_run);
@@ -376,7 +363,8 @@ impl Tails {
         }
     }
 
-    /// Returns the state of the source of log lines, which is meaningful once the Pods are known.
+    /// Returns whether reading logs is stalled by an error (`Stands`), is retrying (`CatchesUp`), or is up to date
+    /// (`Follows`). The state is meaningful once the Pods are listed.
     #[must_use]
     pub fn state(&self) -> FeedState {
         // A denial is reported only while a log is left to read: without a request, nothing would ever clear it.
@@ -414,7 +402,7 @@ impl Mark {
 }
 
 impl Line {
-    /// Returns the cursor that points at this line: its container's restart count, and its place in the log.
+    /// Returns the cursor that points at this line.
     const fn cursor(&self) -> LineCursor {
         let (restarts, mark) = (self.restarts, self.mark);
         LineCursor { restarts, mark }

@@ -18,15 +18,14 @@ const MAX_HEADER_BYTES: usize = 64 * 1_024;
 
 pub(crate) type Socket = Either<TcpStream, TlsStream<TcpStream>>;
 
-/// Holds the connection of the last request open for the next one, which saves a DNS lookup and the handshakes of
-/// TCP and TLS. The address was checked for one URL and one set of networks: use a new `KeepAlive` for others.
+/// Keeps the last connection open, which saves a DNS lookup and the handshakes. Its address was checked for one URL and
+/// one set of networks: use a new `KeepAlive` for others.
 #[derive(Debug, Default)]
 pub struct KeepAlive(pub(crate) Option<Connection>);
 
 pub(crate) struct Connection {
     sender: http1::SendRequest<Full<Bytes>>,
-    /// Reads and writes the socket while it is polled. It never ends, since data that it has read is still to be
-    /// delivered when the socket closes.
+    /// Drives the socket while polled. It never ends, since data that it has read must outlive the socket's close.
     driver: BoxFuture<'static, std::convert::Infallible>,
 }
 

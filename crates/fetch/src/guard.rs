@@ -35,8 +35,7 @@ const MAX_ADDRESSES: usize = 4;
 /// Holds for one of a host's IP addresses. It is short, so that the next address still has time.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// HTTP client for URLs that users or senders name. It reaches only public addresses and the networks that an
-/// operator allows.
+/// HTTP client for URLs that users or senders name. It reaches only public addresses and allowed networks.
 #[derive(Clone, Debug)]
 pub struct Guard(Arc<Inner>);
 
@@ -47,8 +46,7 @@ struct Inner {
     slots: RequestSlots,
 }
 
-/// Addresses of metadata services in private ranges, not in link-local ones as elsewhere: EC2's, that of EKS Pod
-/// Identity, and Google's. They are refused whatever networks are allowed.
+/// Metadata services outside link-local ranges: EC2's, EKS Pod Identity's and Google's. They are always refused.
 const METADATA_ADDRESSES: [IpAddr; 3] = [
     IpAddr::V6(Ipv6Addr::new(0xfd00, 0x0ec2, 0, 0, 0, 0, 0, 0x0254)),
     IpAddr::V6(Ipv6Addr::new(0xfd00, 0x0ec2, 0, 0, 0, 0, 0, 0x0023)),
@@ -67,6 +65,7 @@ impl Guard {
         Self::with_slots(options, RequestSlots::new(max_requests, max_requests))
     }
 
+    /// Creates the SSRF-safe HTTP client, which trusts the platform's CAs and those of the file `options.ca`.
     fn with_slots(options: Options, slots: RequestSlots) -> Self {
         Self(Arc::new(Inner {
             trust: Trust::new(options.ca.clone()),
@@ -92,11 +91,11 @@ impl Guard {
         Ok(response.into_body())
     }
 
-    /// Sends a request and reads the whole response. Beside public addresses it allows these `networks`, and plain
-    /// http to them. For `GET`, redirects within the host are followed. For other methods, a redirect is returned.
+    /// Sends a request and reads the whole response, within the size and time `limits`. Only public addresses and
+    /// allowed networks are reached, and plain HTTP only within `extra_networks`. `GET` follows same-host redirects.
     ///
     /// # Errors
-    /// The URL may not be requested, or there is no response within the `bounds`.
+    /// The URL may not be requested, or there is no response within the `limits`.
     pub async fn send_within(
         &self,
         request: Request<Full<Bytes>>,
@@ -182,8 +181,7 @@ impl Guard {
         Ok(response)
     }
 
-    /// Connects to one of the host's permitted IP addresses, with TLS for https. The name isn't resolved again after
-    /// the check, which prevents DNS rebinding.
+    /// Connects to a checked address of the host, with TLS for https. Not resolving it again prevents DNS rebinding.
     async fn connect(&self, target: &Target, networks: &[IpNet]) -> Result<Socket, Error> {
         let addresses = self.allowed_addresses(target, networks).await?;
         let connect_error = |source| Error::Connect {

@@ -1,11 +1,8 @@
-//! Sends HTTP requests to URLs that users or senders name. A guard keeps these requests out of networks that only
-//! the gateway can reach.
+//! Sends HTTP requests to URLs that users or senders name, with a guard against server-side request forgery.
 //!
-//! Users who may write an Ingestor, and senders of messages, may name a URL that a gateway then asks. It must not
-//! become a way into networks that only the gateway can reach. So the guard asks over https alone, looks
-//! at the address to which the name resolves, and connects to that very address; it follows no redirect
-//! to another host, and bounds how much it reads, how long that takes, and how many requests run at once.
-//! It uses no proxy: one would resolve names by itself.
+//! Such a URL must not become a way into networks that only the gateway can reach. So the guard uses https, checks the
+//! resolved address, and connects to that very address. It follows no redirect to another host, and limits size, time
+//! and concurrency. It uses no proxy: one would resolve names by itself.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
@@ -44,7 +41,6 @@ impl Default for Options {
     }
 }
 
-/// DNS resolver: finds the IP addresses of a host.
 pub trait Resolve: Send + Sync + fmt::Debug + 'static {
     fn resolve<'a>(
         &'a self,
@@ -82,13 +78,11 @@ impl Resolve for NullResolver {
 pub struct Bounds {
     /// Maximum size of the response's body, in bytes.
     pub bytes: usize,
-    /// Maximum time from the beginning of the request to the response's last byte. It includes redirects and the
-    /// wait until the request may run.
+    /// Maximum time until the response's last byte, including redirects and the wait for a concurrency slot.
     pub time: Duration,
 }
 
-/// Reason why a request got no response. The user who named the URL sees this text, so it contains no addresses and
-/// only the host of the URL.
+/// Why a request got no response. Users see this text, so it has no addresses, and only the host of the URL.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The URL is invalid, or may not be requested. The text completes the sentence "the URL …".

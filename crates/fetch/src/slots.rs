@@ -5,8 +5,7 @@ use std::{collections::HashMap, sync::Arc};
 use parking_lot::Mutex;
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
-/// Maximum number of requests that the HTTP client runs at once, over all hosts. Each takes a connection and memory
-/// for its response. A few are enough, because responses are small and are fetched every few minutes.
+/// Maximum number of concurrent requests, each with a connection and a buffer. Small, rare fetches need only a few.
 const MAX_TOTAL: usize = 16;
 
 /// Maximum number of requests to one host at the same time, so that a hanging host leaves room for others.
@@ -41,8 +40,7 @@ impl RequestSlots {
         }
     }
 
-    /// Waits until a request to `host` may run. The host's own limit comes first, so that requests that wait for a
-    /// busy host don't use up the limit for all hosts.
+    /// Waits until a request may run. The host's limit comes first, so that a busy host doesn't use up the total.
     pub(crate) async fn acquire(&self, host: &str) -> Result<RequestSlot, AcquireError> {
         let host_slots = {
             let mut hosts = self.hosts.lock();

@@ -7,7 +7,6 @@ use crate::Error;
 /// Browsers and load balancers have the same limit.
 const MAX_URL_BYTES: usize = 2_048;
 
-/// Parsed URL to which a request should go.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
     pub(crate) is_http: bool,

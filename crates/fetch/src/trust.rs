@@ -12,8 +12,7 @@ use rustls_platform_verifier::Verifier;
 
 use crate::Error;
 
-/// TLS settings for requests. They are created with the first request, so that a process that sends none reads no
-/// certificates, and again when the file `ca` changes.
+/// TLS settings. They are created at the first request, so idle processes read no certificates, and when `ca` changes.
 #[derive(Debug)]
 pub(crate) struct Trust {
     ca: Option<PathBuf>,

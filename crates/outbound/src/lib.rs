@@ -1,7 +1,6 @@
 //! Sends Observations to the receivers that Destinations name.
 //!
-//! A core says which Observations, and the gateway finds out where to and in which form. So a core reads no
-//! Secret, and can name no address.
+//! A core chooses the Observations, and the gateway the address and format. So a core reads no Secret and names no URL.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
@@ -49,8 +48,7 @@ const RESPONSE_LIMITS: Bounds = Bounds {
 /// Maximum number of requests to receivers of Observations at once, each for another Destination.
 const MAX_REQUESTS: usize = 1_024;
 
-/// Time for which a Destination and its Secret are used before they are read again. The connection to the
-/// receiver is used no longer, so that its address is checked anew.
+/// How long a Destination, its Secret and its connection are used before they are read and the address checked anew.
 const RELOAD_EVERY: Duration = Duration::from_secs(10);
 
 /// Time without a message to a Destination after which the gateway forgets which Observations its receiver has.
@@ -94,8 +92,7 @@ struct Inner {
 
 type SharedReceiver = Arc<tokio::sync::Mutex<ReceiverState>>;
 
-/// Receiver of a Destination, and the Observations that it has accepted lately. Locked while Observations are sent,
-/// so that only one request to the receiver runs at a time.
+/// A Destination's receiver, and what it accepted lately. Locked during a request, so that only one runs at a time.
 #[derive(Default)]
 struct ReceiverState {
     /// Receiver, the `metadata.generation` of the Destination that it was read from, and the time of reading.
@@ -111,7 +108,7 @@ impl fmt::Debug for Outbound {
 }
 
 impl Sender for Outbound {
-    /// Has a task deliver the Observations that a core has passed in, one message per Destination at a time.
+    /// Spawns a task that delivers a core's Observations. The Destination's lock allows one message at a time.
     fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
         let receiver = self.0.receiver(&sending.destination);
         let inner = Arc::clone(&self.0);
@@ -166,7 +163,7 @@ impl Outbound {
 }
 
 impl Inner {
-    /// Returns the state of a Destination's receiver, and records that it is in use.
+    /// Returns a Destination's delivery state, and marks it as used. Destinations use `IngestorUid` for their UIDs too.
     fn receiver(&self, destination: &IngestorUid) -> SharedReceiver {
         let now = self.clock.instant();
         let mut receivers = self.receivers.lock();
@@ -192,8 +189,8 @@ impl Inner {
         });
     }
 
-    /// Sends the Observations that the receiver doesn't have yet, and records those that it accepts. If a chat refuses
-    /// the message, it is sent once more without the texts that senders wrote.
+    /// Sends the Observations that the Destination's receiver (`target`) doesn't have yet, and caches those that it
+    /// accepts. If a chat refuses the message, it is sent once more without the texts that senders wrote.
     async fn deliver(
         &self,
         receiver: &mut ReceiverState,
@@ -254,14 +251,14 @@ impl Inner {
                     receiver.accepted.add(item, incident.as_deref(), now);
                 }
             }
-            // The core tests with the next Observation whether the receiver refuses all. The cache must not answer it.
+            // The core next tests whether the receiver refuses every Observation. A cache hit would fake an acceptance.
             Verdict::Refused => receiver.accepted = AcceptedCache::default(),
             Verdict::Failed => {}
         }
         Ok(redacted_answer(&target, response))
     }
 
-    /// Sends a message as soon as the namespace's rate limit allows it.
+    /// Sends a message to a Destination's receiver as soon as the namespace's rate limit allows it.
     async fn send_message(
         &self,
         target: &Target,
@@ -283,8 +280,8 @@ impl Inner {
         sending.await.map_err(|error| request_error(&error))
     }
 
-    /// Reads a Destination, its Secret, and whether its Namespace allows a receiver with a private address. Returns
-    /// the receiver and the Destination's generation.
+    /// Reads a Destination and its Secret, and returns its receiver and generation. If the Namespace's annotation
+    /// `DELIVER_TO` lists the host, it may be private. Otherwise a PagerDuty URL must lead to `pagerduty.com`.
     async fn load_target(&self, sending: &Sending) -> Result<(Target, i64), NotSent> {
         let (namespace, name) = (&*sending.namespace, &*sending.name);
         let destination = call::get::<Destination>(&self.client, Some(namespace), name).await;
@@ -331,9 +328,10 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     u64::try_from(wait).ok().map(Duration::from_millis)
 }
 
-/// Converts a receiver's response for the core. The body is truncated, and parts of the Secret in it are redacted.
+/// Converts a receiver's response for the core: redacts the Secret in its body, and cuts that to `ANSWER` characters.
 fn redacted_answer(target: &Target, response: Response<Bytes>) -> Answer {
     let text = String::from_utf8_lossy(response.body());
+    // The first cut leaves a margin, so that a secret that straddles the final cut is still recognised.
     let text: String = text.trim().chars().take(2 * ANSWER).collect();
     Answer {
         status: response.status().as_u16(),

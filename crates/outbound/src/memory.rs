@@ -1,5 +1,4 @@
-//! Remembers the Observations that a receiver has accepted. A core that takes over from another one sends those of
-//! the last seconds again.
+//! Remembers the Observations that a receiver has accepted, since a core that takes over repeats the latest ones.
 
 use std::{
     collections::HashMap,
@@ -15,12 +14,10 @@ use super::request::hash_to_uuid;
 /// An accepted Observation is remembered for at least this time, and at most twice as long.
 const ROTATE_EVERY: Duration = Duration::from_mins(10);
 
-/// Number of accepted Observations after which the gateway begins to forget earlier ones sooner, so that a busy
-/// Destination takes at most 4 MiB.
+/// Number of entries that triggers an early rotation, so that a busy Destination takes at most 4 MiB.
 const MAX_ENTRIES: usize = 50_000;
 
-/// Creation times of accepted Observations in Unix milliseconds, by their UIDs, and those of the newest ones of
-/// incidents, by hashes of the incidents' keys.
+/// Creation times in Unix milliseconds, by Observation UID, and by hash of an incident's key for its newest one.
 type Accepted = HashMap<Uuid, i64>;
 
 #[derive(Default)]
@@ -31,8 +28,7 @@ pub(super) struct AcceptedCache {
 }
 
 impl AcceptedCache {
-    /// Returns whether the receiver has already accepted this Observation, or a newer one of the same PagerDuty
-    /// `incident`.
+    /// Returns whether the receiver has accepted this Observation, or a newer one of the same PagerDuty `incident`.
     pub(super) fn contains(&self, item: &Item, incident: Option<&str>) -> bool {
         let created_at = |key: Uuid| self.recent.get(&key).or_else(|| self.older.get(&key));
         let uid: Option<Uuid> = item.metadata.uid.parse().ok();

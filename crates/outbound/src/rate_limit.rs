@@ -5,8 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Time between two requests to the receivers of one namespace, so that no team takes all capacity: 400 a second. It
-/// gives each of ten busy webhooks a request every 25 ms.
+/// Spacing of one namespace's requests, so that no team takes all capacity: 400 a second, 40 for each of ten webhooks.
 const INTERVAL: Duration = Duration::from_micros(2_500);
 
 /// Time for which an idle namespace saves up requests.
@@ -17,8 +16,7 @@ const BURST: Duration = Duration::from_secs(1);
 pub(super) struct RateLimit(HashMap<Box<str>, Instant>);
 
 impl RateLimit {
-    /// Reserves the namespace's next slot for a request (GCRA), and returns how long to wait for it. Reserving keeps
-    /// the order fair: if waiting requests raced for slots, some Destinations would lose many times in a row.
+    /// Reserves the namespace's next slot (GCRA), and returns the wait. A race for slots could starve Destinations.
     pub(super) fn reserve(&mut self, namespace: &str, now: Instant) -> Duration {
         let reserved_until = self.0.entry(namespace.into()).or_insert(now);
         *reserved_until = now.max(*reserved_until) + INTERVAL;

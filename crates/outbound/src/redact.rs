@@ -1,5 +1,4 @@
-//! Hides what a receiver quotes of a Destination's Secret in its answer, because the answer goes into the status,
-//! which more people can read. Does no I/O.
+//! Redacts a Destination's Secret in a receiver's answer, which goes into the more widely readable status. No I/O.
 
 use base64::{
     Engine as _,

@@ -72,8 +72,8 @@ fn signing_auth(spec: &DestinationSpec) -> Option<&Auth> {
     spec.webhook.as_ref()?.sign.as_ref()
 }
 
-/// Returns `user:password` from a Secret of the type `kubernetes.io/basic-auth`, which has them under two keys.
-/// `None`: the Destination doesn't sign with these, or names a key.
+/// Returns `user:password` from a Secret of the type `kubernetes.io/basic-auth`, which has them under two keys. `None`:
+/// the Destination doesn't use Basic auth, or sets `secretRef.key`.
 fn basic_credentials(
     spec: &DestinationSpec,
     secret_data: &BTreeMap<String, ByteString>,
@@ -112,7 +112,7 @@ pub(super) fn not_sent(reason: &str, message: &str) -> NotSent {
 }
 
 impl Target {
-    /// Creates the receiver from a Destination's spec and the data of its Secret, and validates both.
+    /// Creates a Destination's HTTP target from its spec and its Secret's data. Errors become the condition `Ready`.
     pub(super) fn new(
         spec: DestinationSpec,
         mut secret_data: BTreeMap<String, ByteString>,
@@ -124,11 +124,13 @@ impl Target {
             return Err(not_sent("SecretUnusable", message));
         }
         let scheme = sign.and_then(Descriptor::find);
-        if secret_ref.is_none() && scheme.is_some_and(|scheme| scheme.about.secret.is_some()) {
+        let needs_secret = scheme.is_some_and(|scheme| scheme.about.secret.is_some());
+        if secret_ref.is_none() && needs_secret {
             let message = "spec.webhook.sign names no Secret to sign with: set its secretRef";
             return Err(not_sent("SecretMissing", message));
         }
         if let Some(credentials) = basic_credentials(&spec, &secret_data) {
+            // `secret_value` takes a Secret's only value, whatever its key.
             secret_data = BTreeMap::from([(String::new(), credentials)]);
         }
         let secret = match &secret_ref {
@@ -138,6 +140,7 @@ impl Target {
         let webhook = spec.webhook.as_ref();
         let url = webhook.and_then(|webhook| webhook.url.as_deref());
         let url = url.or_else(|| spec.pager_duty.as_ref().map(|pager| &*pager.url));
+        // Without a URL in the spec, as for chats, the Secret holds the URL.
         let url = url.unwrap_or_else(|| secret.expose_secret());
         let uri: Result<Uri, _> = url.parse();
         // A bare token, which parses as a host, and `user:password@` are refused: the status would show them.
@@ -220,7 +223,8 @@ impl Target {
         hosts.any(|listed| listed.trim().eq_ignore_ascii_case(&host))
     }
 
-    /// Creates the HTTP request that sends Observations. `now` is the time of its signature, in Unix seconds.
+    /// Builds and signs the HTTP request for a message. `now` is the time of its signature, in Unix seconds. The hop
+    /// count is one more than that of its Observations, which lets Destinations stop forwarding loops.
     pub(super) fn request(
         &self,
         digest: &Digest,
@@ -259,8 +263,7 @@ impl Target {
         Ok(request)
     }
 
-    /// Returns the media type and the body of a request, in the receiver's format: a webhook's own `body` expression,
-    /// `CloudEvents`, PagerDuty, Teams or Slack.
+    /// Returns a request's media type and body: a webhook's own `body`, `CloudEvents`, PagerDuty, Teams or Slack.
     fn body(&self, digest: &Digest, style: Style<'_>) -> Result<(&'static str, Bytes), NotSent> {
         const JSON: &str = "application/json";
         let (spec, items) = (&self.spec, digest.shown.as_slice());
@@ -280,7 +283,8 @@ impl Target {
             }
             ([item], _, Some(_)) => {
                 let key = self.incident_key(item).unwrap_or_default();
-                let incident = (&*key, self.rules.resolves(item));
+                let resolves_incident = self.rules.resolves(item);
+                let incident = (&*key, resolves_incident);
                 formats::pager_duty(item, self.secret.expose_secret(), incident)
             }
             _ if spec.teams.is_some() => formats::teams(digest, style),
@@ -294,7 +298,7 @@ fn cannot_build(error: impl std::fmt::Display) -> NotSent {
     not_sent("Unreadable", &format!("the message can't be made: {error}"))
 }
 
-/// Returns the id by which the receiver recognizes a repeated message.
+/// Returns the id by which the receiver recognizes a repeated message: the Observation's UID, or a hash of all UIDs.
 fn message_id(digest: &Digest) -> String {
     let items = digest.shown.iter();
     let uids: Vec<&str> = items.map(|item| &*item.metadata.uid).collect();
@@ -311,8 +315,7 @@ pub(super) fn hash_to_uuid(text: &str) -> Uuid {
     Uuid::from_bytes(halves.first().copied().unwrap_or_default())
 }
 
-/// Returns the referenced value of a Secret, without the line end that `kubectl create secret --from-file` may
-/// leave behind it.
+/// Returns the referenced value of a Secret, without the line end that `kubectl create secret --from-file` may add.
 fn secret_value(
     secret: &ValueRef,
     mut secret_data: BTreeMap<String, ByteString>,

@@ -1,5 +1,4 @@
-//! Hides texts that may be secrets from those who read a remediation, and keeps them for its undo in an annotation
-//! of the changed object, whose readers see them anyway.
+//! Redacts possible secrets in a status. An undo finds them in an annotation of the target, which shows them anyway.
 
 use api::{annotations::FORMER_VALUES, remediation::FieldChange};
 use serde_json::{Value, json};
@@ -27,7 +26,8 @@ const PUBLIC_FIELDS: [&str; 16] = [
     "type",
 ];
 
-/// Redacts changes for a remediation's status. Numbers and booleans stay. Strings stay only where no secret can be.
+/// Redacts changes for a remediation's status. Numbers and booleans stay. Strings stay only in labels and in the
+/// `PUBLIC_FIELDS` of `spec` and `metadata`.
 #[must_use]
 pub fn redact(changes: &[FieldChange]) -> Vec<FieldChange> {
     let changes = changes.iter().map(|change| {
@@ -36,7 +36,7 @@ pub fn redact(changes: &[FieldChange]) -> Vec<FieldChange> {
             Some(redact_at(&change.path, &value))
         };
         let (mut before, mut after) = (redact_text(&change.before), redact_text(&change.after));
-        // If one value is redacted, both are, so that an undo by an earlier release takes neither for the real one.
+        // Both values are redacted or neither: an older release's undo would read a lone placeholder as "absent".
         if is_redacted(before.as_ref()) != is_redacted(after.as_ref()) {
             for text in [&mut before, &mut after].into_iter().flatten() {
                 if !is_redacted(Some(text)) {
@@ -92,8 +92,7 @@ fn redact_value(value: &Value, (parent, name): (&str, &str)) -> String {
     }
 }
 
-/// Returns the annotation that keeps the unredacted changes of the remediation `uid` on the changed object, for an
-/// undo. `None`: nothing is redacted, so the status has all values.
+/// Returns the target's annotation with the remediation `uid`'s changes, for an undo. `None`: nothing is redacted.
 #[must_use]
 pub fn annotation(uid: &str, changes: &[FieldChange]) -> Option<String> {
     let is_unredacted = redact(changes) == changes;

@@ -7,8 +7,7 @@ use serde_json::{Map, Value, json};
 
 use crate::Refusal;
 
-/// Shortest time for which a finished Job is kept, in seconds. While it exists, no other core can start it again for
-/// an Observation that is still young enough.
+/// Minimum TTL of a finished Job, in seconds. While it exists, no core can start it again for a recent Observation.
 const MIN_TTL_SECONDS: u64 = 24 * 3_600;
 
 /// Command lines of a container, in which the kubelet replaces `$(NAME)`.

@@ -99,13 +99,15 @@ pub fn check_restartable(object: &Value, title: &str) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Returns every value that a patch sets and that differs between the object before and after it.
+/// Returns every value that a patch sets and that differs between the object before and after it. A status can show at
+/// most `CHANGES` values of `PATCH` bytes in all.
 ///
 /// # Errors
 /// The changes are too many or too large for a status, or the patch has too many levels of nested fields.
 pub fn changes(patch: &Value, before: &Value, after: &Value) -> Result<Vec<FieldChange>, Refusal> {
     let mut paths = Vec::new();
-    if !collect_changed_paths(patch, Some(before), "", MAX_DEPTH, &mut paths) {
+    let is_within_depth = collect_changed_paths(patch, Some(before), "", MAX_DEPTH, &mut paths);
+    if !is_within_depth {
         let why = format!("spec.action.patch sets fields deeper than {MAX_DEPTH} levels");
         return Err(Refusal::new("PlanTooLarge", why));
     }
@@ -159,9 +161,8 @@ fn collect_changed_paths(
     true
 }
 
-/// Returns the digest of a remediation's plan: the target's UID and the changes to it. An approval is valid for this
-/// digest alone. The digest is public, so the secret `key` prevents brute-forcing redacted values from it. Without a
-/// key, the changes are left out of the digest.
+/// Returns the digest of a plan (the target's UID and changes), which an approval must name. The digest is public, so
+/// the secret `key` prevents brute-forcing redacted values from it. Without a key, the changes are left out.
 #[must_use]
 pub fn digest(key: Option<&str>, uid: &str, action: &Action, changes: &[FieldChange]) -> String {
     let changes = key.map(|_| changes);
@@ -205,7 +206,6 @@ pub fn with_precondition_and_mark(mut patch: Value, object: &Value, mark: &str) 
     patch
 }
 
-/// Adds an annotation to a merge patch.
 pub fn annotate(patch: &mut Value, name: &str, text: String) {
     let path = format!("/metadata/annotations/{}", name.replace('/', "~1"));
     set_at_pointer(patch, &path, text.into());
@@ -218,8 +218,7 @@ pub fn applied_mark(object: &Value) -> Option<&str> {
     annotations.get(REMEDIATION)?.as_str()
 }
 
-/// Returns whether a remediation has made its change, as its target shows. `object` is `None` if the target is
-/// gone, or another object has its name.
+/// Returns whether the target shows the remediation's change. `object` is `None` if the target is gone or replaced.
 #[must_use]
 pub fn is_applied(remediation: &ZenAgentRemediation, object: Option<&Value>) -> bool {
     let is_deletion = remediation.spec.action.delete.is_some();
@@ -230,7 +229,6 @@ pub fn is_applied(remediation: &ZenAgentRemediation, object: Option<&Value>) -> 
     }
 }
 
-/// How to undo the changes of a remediation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UndoPlan {
     /// Merge patch that restores the former values, except where somebody has changed them again since.

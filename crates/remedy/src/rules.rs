@@ -35,7 +35,6 @@ const MAX_VARIABLE_BYTES: usize = 64 * 1_024;
 /// Largest `details` of an Observation that a remediation copies, in bytes. Larger ones are left out.
 const MAX_DETAILS_BYTES: usize = 16 * 1_024;
 
-/// Compiled CEL expressions of a `RemediationRule`.
 #[derive(Clone, Debug)]
 pub struct Rule {
     when: Option<Program>,
@@ -48,8 +47,7 @@ impl Rule {
     /// Compiles the CEL expressions of a `RemediationRule`.
     ///
     /// # Errors
-    /// An expression doesn't compile. The error has the field of the first such expression, and the place of the
-    /// mistake.
+    /// An expression doesn't compile. The error has the first such field, and the place of the mistake.
     pub fn new(spec: &RemediationRuleSpec) -> Result<Self, (&'static str, cel::SyntaxError)> {
         let scope = Scope::default().with(Variable::Event);
         let compile = |field, text: Option<&String>| {
@@ -99,13 +97,11 @@ impl Rule {
         Ok(variables)
     }
 
-    /// Returns the object that a `RemediationRule` changes because of an Observation; `None`: the rule doesn't
-    /// match the Observation. For a cluster-scoped kind (`is_cluster_wide`), the namespace in the event is ignored,
-    /// since it may just be the sender's own.
+    /// Returns the object that a rule changes for an Observation; `None` if it doesn't match. For a cluster-scoped kind
+    /// (`is_cluster_wide`), the event's namespace is ignored, since it may just be the sender's own.
     ///
     /// # Errors
-    /// An expression of the rule fails, the object's name is missing or invalid, or the rule doesn't allow the
-    /// object's namespace.
+    /// An expression fails, the object's name is missing or invalid, or the rule doesn't allow its namespace.
     pub fn target(
         &self,
         rule: &RemediationRule,
@@ -223,8 +219,7 @@ fn made_by_rule<'a>(
         .filter(move |remediation| remediation.spec.rule.as_ref().map(|rule| &rule.uid) == uid)
 }
 
-/// Returns whether a rule may create another remediation for this target. It may not while one for the same target is
-/// open or in its cooldown, or while the rule has `MAX_UNFINISHED` unfinished ones.
+/// Returns whether a rule has no open or cooling-down remediation for this target, and under `MAX_UNFINISHED` in all.
 #[must_use]
 pub fn may_create<'a>(
     rule: &RemediationRule,

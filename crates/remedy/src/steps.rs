@@ -1,7 +1,6 @@
 //! Decides on the next step of a remediation.
 //!
-//! Each step makes one write at most, and what it does follows from what is stored alone. So a core that takes over
-//! goes on wherever the former one has ended.
+//! Each step makes at most one write, and depends only on stored state, so that any core can take over.
 
 use std::time::Duration;
 
@@ -20,7 +19,6 @@ const BEGIN_WITHIN: Duration = Duration::from_hours(48);
 /// How long a remediation is kept after its end.
 const RETENTION: Duration = Duration::from_hours(7 * 24);
 
-/// Next step of a remediation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Plan the change of the target, and show the plan in the remediation's status.
@@ -31,9 +29,7 @@ pub enum Step {
     AskRule,
     /// Change the target, unless that is done already.
     Change,
-    /// Check whether the change has helped.
     Verify,
-    /// Undo the change of the target.
     Undo,
     /// End the remediation without a change of the target, with this phase as the result, such as `Denied`.
     End(Phase),
@@ -43,8 +39,8 @@ pub enum Step {
     Wait(Millis),
 }
 
-/// Returns the next step of a remediation, by its phase, its deadlines and a person's decision. A decision counts only
-/// until the status has observed the spec's generation.
+/// Returns the next step of a remediation, by its phase, its deadlines and a person's decision. Each decision is
+/// handled once: it is ignored after `observedGeneration` has caught up with the spec.
 #[must_use]
 pub fn next_step(remediation: &ZenAgentRemediation, now: Millis) -> Step {
     let empty = RemediationStatus::default();
@@ -121,8 +117,8 @@ pub fn waiting_reason(remediation: &ZenAgentRemediation, reason: &'static str) -
     if awaits_rule { BY_RULE } else { reason }
 }
 
-/// Returns why a remediation ends in this phase without a change of its target. If something was missing, such as a
-/// right, that includes the last message about it, which may be the YAML that grants the right.
+/// Returns the message for a remediation that ends in `phase` without having changed its target. After a timeout, it
+/// repeats the last `Ready` message, which may be the YAML that grants a missing RBAC permission.
 #[must_use]
 pub fn end_message(remediation: &ZenAgentRemediation, phase: Phase) -> String {
     let status = remediation.status.as_ref();
@@ -157,7 +153,6 @@ pub fn is_target_busy<'a>(
     })
 }
 
-/// Parses a time in the status of a remediation.
 #[must_use]
 pub fn parse_time(text: Option<&String>) -> Option<Millis> {
     let at: jiff::Timestamp = text?.parse().ok()?;

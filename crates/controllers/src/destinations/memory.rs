@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-/// Maximum size of all Observations that wait in this core for receivers, in bytes: an eighth of the memory that the
-/// chart gives a core.
+/// Maximum size of all queued Observations of this core, in bytes: an eighth of the memory that the chart gives it.
 const MAX_QUEUED_BYTES: usize = 64 * 1_024 * 1_024;
 
 /// Size of the Observations in one Destination's queue, as a part of the total of all queues.
@@ -20,8 +19,8 @@ impl QueueShare {
         Self { total, bytes: 0 }
     }
 
-    /// Records the size of this Destination's queue, and returns the free bytes of the budget that all queues share.
-    /// A queue may grow only to that size, so that many full queues leave room for others.
+    /// Records this queue's size, and returns the free bytes of the shared budget. A queue may grow only to that size,
+    /// so that many full queues leave room for others.
     pub(super) fn update(&mut self, bytes: usize) -> usize {
         let mut total = self.total.lock();
         *total = (*total + bytes).saturating_sub(self.bytes);

@@ -16,13 +16,13 @@ use api::{Destination, DestinationStatus};
 use ops::kube::failure::Failure;
 use resources::status::{Target, replace_or_get};
 
-/// Time limit for the last write of the status, when this core stops sending for the Destination.
 const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) type StatusWrite = BoxFuture<'static, Result<Destination, Failure>>;
 
 impl DestinationLoop {
-    /// Starts to write the Destination's status if that is due. Returns when to check again.
+    /// Starts to write the Destination's status if that is due. Returns when to check again; `None` if the status is
+    /// unchanged, or a write is in flight.
     pub(super) fn write_status_if_due(&mut self, now: Now) -> Option<Instant> {
         if self.pending_write.is_some() {
             return None;
@@ -31,6 +31,7 @@ impl DestinationLoop {
             return Some(self.next_status_check);
         }
         let mut state = self.state.clone();
+        // `Stands`: the watch of Observations is stalled by an error.
         if let FeedState::Stands(trouble) = self.informer.feed.state() {
             state.behind_since.get_or_insert(now.wall);
             state.ready =
@@ -76,8 +77,7 @@ impl DestinationLoop {
         }
     }
 
-    /// Returns a future that writes the status, or reads the Destination if it has changed meanwhile. `None`: this core
-    /// may not write now.
+    /// Returns a future that writes the status, or rereads a changed Destination. `None`: this core may not write now.
     fn begin_write(&self, status: DestinationStatus) -> Option<StatusWrite> {
         let owner = self.context.status_owner(&self.uid)?;
         let (client, before) = (self.context.client.clone(), self.stored.status.clone());

@@ -44,8 +44,7 @@ use journal::{
 use ops::kube::{accounts, call};
 use resources::objects::{self, Objects};
 
-/// Longest time between an Observation's creation timestamp and its appearance in a list of the API server.
-/// Validating webhooks hold a write for 30 s at most.
+/// Longest time from an Observation's creation timestamp until lists show it. Validating webhooks take 30 s at most.
 const VISIBLE_WITHIN: Duration = Duration::from_mins(1);
 
 /// How often to look for a gateway that can send, and to check whether the Destination's status must be written.
@@ -76,7 +75,7 @@ pub(super) struct DestinationLoop {
     gateway_choice: GatewayChoice,
     /// Creation time of the newest Observation up to which all were read.
     newest_read: Millis,
-    /// Value of `newest_read` before the list that is being read.
+    /// Value of `created_watermark` before the list that is being read.
     newest_before_list: Option<Millis>,
     /// When to ask a gateway again whether it can send to the Destination.
     probe_at: Option<Instant>,
@@ -87,7 +86,8 @@ pub(super) struct DestinationLoop {
     pub(super) next_status_check: Instant,
 }
 
-/// Sends the Observations of one Destination until `stop` is cancelled.
+/// Sends the Observations of one Destination until `stop` is cancelled. `uid` is the Destination's UID: it has the type
+/// `IngestorUid` because both kinds are sharded alike.
 pub(super) async fn run(
     context: Arc<Context>,
     common: SharedState,
@@ -96,7 +96,7 @@ pub(super) async fn run(
     stop: CancellationToken,
 ) {
     let name = [cached.namespace().unwrap_or_default(), cached.name_any()];
-    // The Destination is read afresh, since the cached one may lack the last status of the previous owner.
+    // The cached Destination may lack the last status of the core that ran it before, so it is read afresh.
     let stored = loop {
         match call::get::<Destination>(&context.client, Some(&name[0]), &name[1]).await {
             Ok(stored) => break stored,
@@ -109,8 +109,8 @@ pub(super) async fn run(
     Box::pin(run.write_final_status()).await;
 }
 
-/// Creates an informer for the Observations after the position in the Destination's status. Where possible, the API
-/// server leaves out the Observations of too low a severity.
+/// Creates an informer for the Observations after `progress`. It reads all namespaces by impersonating the namespace's
+/// service account, and a single namespace with the core's `own` credentials.
 fn new_informer(context: &Context, destination: &Destination, progress: Progress) -> Informer {
     let spec = &destination.spec;
     let namespace = destination.namespace().unwrap_or_default();
@@ -120,7 +120,7 @@ fn new_informer(context: &Context, destination: &Destination, progress: Progress
         (Severity::Low, "low"),
         (Severity::Info, "info"),
     ];
-    // An Observation of any severity may resolve an incident.
+    // The API server filters by severity (greater means less severe), unless any Observation may resolve an incident.
     let pager = spec.pager_duty.as_ref();
     let needs_all_severities = pager.is_some_and(|pager| pager.resolve_if.is_some());
     let exclusions: Vec<String> = severities
@@ -140,6 +140,8 @@ fn new_informer(context: &Context, destination: &Destination, progress: Progress
 }
 
 impl DestinationLoop {
+    /// Creates the delivery loop of a Destination (`uid` is its UID, sharded like an Ingestor's), which resumes from
+    /// its status. A disabled or invalid Destination gets no `rules`, and sends nothing.
     fn new(
         context: Arc<Context>,
         common: SharedState,
@@ -217,7 +219,8 @@ impl DestinationLoop {
         }
     }
 
-    /// Queues the Observations that an event of the informer brings, and marks the position after them.
+    /// Passes a watch event or list page to the informer, queues the new Observations, and then queues a checkpoint
+    /// with the position (`place`) after them. The position is `Within` a list, or `After` a watched version.
     fn on_informer_event(&mut self, event: InformerEvent) {
         let now = self.context.now();
         let is_from_list = matches!(event, InformerEvent::Answer(objects::Answer::Listed(..)));
@@ -232,12 +235,12 @@ impl DestinationLoop {
         };
         if let Some(objects) = self.informer.feed.take_batch() {
             for object in objects {
-                // A later page may have objects newer than the list's first page. Other objects of that age arrive
-                // only with the watch after the list.
+                // A later page may have objects newer than the first page. Others of that age come only with the watch.
                 let is_ahead_of_list = list_version.is_some_and(|version| object.version > version);
                 self.enqueue(object.body, is_from_list, is_ahead_of_list);
             }
-            self.informer.feed.on_appended(now, 0);
+            let oversized_count = 0;
+            self.informer.feed.on_appended(now, oversized_count);
         }
         let progress = self.informer.feed.progress().clone();
         if !matches!(progress.place, Some(WatchPosition::Within(_))) {
@@ -250,8 +253,9 @@ impl DestinationLoop {
         self.update_progress();
     }
 
-    /// Queues an Observation if the Destination's rules select it. `is_ahead_of_list` means that older Observations
-    /// may still arrive, so that `newest_read` must not advance.
+    /// Queues an Observation that the Destination's rules select, or counts it as refused if it can't be sent. Advances
+    /// `created_watermark`, the creation time up to which all Observations were read, unless this one
+    /// `is_ahead_of_list`: it is newer than the list's first page, so that older ones may still come with the watch.
     fn enqueue(&mut self, body: Bytes, is_from_list: bool, is_ahead_of_list: bool) {
         let item = match Item::parse(body) {
             Ok(item) => item,
@@ -261,7 +265,7 @@ impl DestinationLoop {
             }
         };
         let created_at = Millis(item.created_millis());
-        // A relist also returns old Observations that were only updated. These were handled before, and are skipped.
+        // Unlike the watch, a list also has old Observations that were only updated. They were handled before.
         let cutoff = self.newest_before_list.map_or(0, |newest| newest.0);
         let cutoff = cutoff - i64::try_from(VISIBLE_WITHIN.as_millis()).unwrap_or(i64::MAX);
         if is_from_list && created_at.0 <= cutoff {
@@ -293,8 +297,8 @@ impl DestinationLoop {
         }
     }
 
-    /// Asks a gateway to send the next message or a probe, if one is due. A probe is an empty message, for which the
-    /// gateway only checks that it could send. Returns when to try again.
+    /// Asks a gateway to send the next message, or a probe: an empty message that only checks that it could send.
+    /// Returns when to try again; `None` if no timer is needed. `holder` and `epoch` prove that this core is the owner.
     fn send_if_due(&mut self, now: Instant) -> Option<Instant> {
         let probe_at = self.probe_at.filter(|_| !self.outbox.has_pending());
         let is_due = self.outbox.is_due(now) || probe_at.is_some_and(|at| at <= now);
@@ -329,12 +333,14 @@ impl DestinationLoop {
         self.state.journal_id = Some(gateway.log());
         let sending = async move {
             let sent = gateway.send(sending).await;
-            (gateway.log(), digest.len(), sent)
+            let journal_id = gateway.log();
+            (journal_id, digest.len(), sent)
         };
         self.pending_send = Some(sending.boxed());
         None
     }
 
+    /// Sets `Ready` to false because no gateway can send. Choosing a gateway fails only in the first two ways below.
     fn report_no_gateway(&mut self, trouble: Trouble) {
         let message = match trouble {
             Trouble::OldGateway(_) => NotSent::Unsupported.to_string(),
@@ -357,7 +363,7 @@ impl DestinationLoop {
         self.state.behind_since.get_or_insert(now);
     }
 
-    /// Processes a gateway's answer: updates the queue, the counts and the condition `Ready`. A message without
+    /// Processes a gateway's result: updates the queue, the counts and the condition `Ready`. A message without
     /// Observations is a probe, which checks the Destination's settings and doesn't contact the receiver.
     fn on_answer(&mut self, (journal_id, observation_count, result): SendResult) {
         let now = self.context.now().instant;
@@ -370,6 +376,7 @@ impl DestinationLoop {
                 self.state.host = Some(answer.host);
                 (verdict, retry_after, condition)
             }
+            // The gateway can't deliver to this Destination, as when its Secret is missing or its host is down.
             Err(NotSent::Held { reason, message }) => {
                 let condition = ConditionState::not_ok(&reason, message);
                 (Verdict::Failed, None, condition)
@@ -382,7 +389,7 @@ impl DestinationLoop {
                         NotTaken::Unreachable(error.to_string())
                     }
                 };
-                // The call makes the choice avoid a closing or outdated gateway. Only sources need its result.
+                // A closing or outdated gateway is avoided for a while. The returned error is of use only to sources.
                 let choice = &mut self.gateway_choice;
                 drop(choice.on_rejection(&self.context, journal_id, &rejection));
                 let condition = ConditionState::not_ok("GatewayUnavailable", error.to_string());
@@ -455,13 +462,14 @@ impl DestinationLoop {
         }
     }
 
-    /// Logs an Observation that is skipped for good, and counts it in `status.refused`.
+    /// Logs an Observation that was refused for good, and counts it in `status.refused`.
     fn record_skipped(&mut self, rejection: Rejection) {
         let count = self.state.refused.as_ref().map_or(0, |it| it.count);
         warn!(destination = %self.name.join("/"), observation = rejection.observation, answer = rejection.answer, "a receiver refuses an Observation, which is skipped");
         self.state.refused = Some(Refusals {
             count: count + 1,
             last: rejection.observation,
+            // The text has the receiver's answer (at most `ANSWER` characters) after its host and status code.
             answer: rejection.answer.chars().take(2 * ANSWER).collect(),
         });
     }

@@ -13,16 +13,13 @@ use crate::{
 use api::{Destination, DestinationStatus, destination::Refusals, ingestor::Followed};
 use base::{LogId, Millis};
 
-/// How often a Destination's status records which Observations were sent, while some are being sent. If the gateway
-/// and the core end at once, those sent since the last record are sent again.
+/// How often a busy Destination's progress is written. If gateway and core both die, later messages are sent again.
 const BUSY_STATUS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Reasons in a Destination's condition `Ready` that mean that its receiver failed. They apply until the receiver
-/// accepts a message. It isn't enough that a gateway can send again.
+/// Reasons of `Ready` that mean that the receiver failed. Only a message that it accepts clears them, not a probe.
 const RECEIVER_FAILURES: [&str; 3] = ["ReceiverFails", "ReceiverRefuses", "Unreachable"];
 
-/// Returns whether a Destination follows the Observations of one namespace or of all, as a text for its status. A
-/// position within a list that was stored for one of these scopes is useless for the other.
+/// Returns whether a Destination follows one namespace or all, as text: a stored list position fits only one of them.
 const fn scope_name(destination: &Destination) -> &'static str {
     if destination.spec.all_namespaces {
         "all"
@@ -51,22 +48,22 @@ pub(super) struct SendingState {
     pub(super) behind_since: Option<Millis>,
     pub(super) accepted: ConditionState,
     pub(super) ready: ConditionState,
-    /// True if the last request to the Destination's receiver failed. The condition `Ready` doesn't always say so:
-    /// if no gateway is able to send, it reports that instead.
+    /// True if the last request to the receiver failed. `Ready` may hide that while no gateway is able to send.
     pub(super) receiver_fails: bool,
 }
 
 impl SendingState {
-    /// Restores the sending state from a Destination's status. A new Destination begins with the Observations that
-    /// are created after it.
+    /// Restores the sending state from a Destination's status, where `to` is the receiver's host and `source` the watch
+    /// position (`place`) in the Observations. A new Destination begins with those created after it.
     pub(super) fn from_status(destination: &Destination) -> Self {
         let meta = &destination.metadata;
         let status = destination.status.clone().unwrap_or_default();
         let created = created_at(meta);
         let source = status.source.as_ref();
+        // `of` is the scope for which the position was stored: one namespace, or all.
         let scope = source.map_or("", |source| &source.of);
         let mut progress = cursor::progress(source, scope);
-        // If `allNamespaces` has changed, a list's continue token is invalid: resume from the version before the list.
+        // A new scope voids a list's continue token, so reading resumes from the version before the list (`above`).
         if scope != scope_name(destination)
             && let Some(WatchPosition::Within(list)) = &progress.place
         {
@@ -76,7 +73,7 @@ impl SendingState {
             progress.place = observations::position_of(meta);
             progress.time = Some(created);
         }
-        // The previous owner's condition is kept until a gateway answers, unless it is of an older generation.
+        // The previous core's condition is kept until a gateway answers, unless it is of an older generation.
         let ready = status.conditions.iter().find(|condition| {
             condition.type_ == "Ready" && condition.observed_generation == meta.generation
         });
@@ -112,7 +109,8 @@ impl SendingState {
         }
     }
 
-    /// Returns the status that the Destination should have.
+    /// Returns the status that the Destination should have. `to` is the receiver's host, `source` the watch position in
+    /// the Observations, `log` the journal of the sending gateway, and `newest` the creation time sent up to.
     pub(super) fn status(&self, destination: &Destination, now: Millis) -> DestinationStatus {
         let stored = destination.status.as_ref();
         let old = stored.map_or(&[][..], |status| &status.conditions);
@@ -125,7 +123,7 @@ impl SendingState {
             source: Some(Followed {
                 log: self.journal_id.map(|log| log.to_string()),
                 behind_since: self.behind_since.map(|at| to_timestamp(at).to_string()),
-                // The feed counts a relist as a gap, but a Destination gets the missed Observations from that list.
+                // A relist counts as a gap (missed changes), but a Destination gets all Observations from that list.
                 gaps: 0,
                 last_gap: None,
                 ..cursor::followed(&self.sent_up_to.progress, scope_name(destination))

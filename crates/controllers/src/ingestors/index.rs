@@ -1,7 +1,6 @@
 //! Stores the Ingestors that the watch has shown, with indexes by name, bucket and URL path. It does no I/O.
 //!
-//! One that is made, changed or deleted costs the same however many there are: nothing here passes
-//! over all of them but what is asked for all of them.
+//! Adding, changing or deleting an Ingestor takes no pass over all the others.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},

@@ -40,12 +40,10 @@ pub(super) struct NamespaceRemediations {
     remediator: Remediator,
     /// Remediations of the namespace as they were last read or written, by name.
     remediations: BTreeMap<String, ZenAgentRemediation>,
-    /// Remediations that can't go on yet, by name, each with its `resourceVersion` and a time. They are tried again
-    /// at this time, or as soon as the remediation has another `resourceVersion`.
+    /// Blocked remediations by name. Each is retried when its `resourceVersion` differs from this one, or at this time.
     blocked: BTreeMap<String, (Option<String>, Millis)>,
 }
 
-/// Carries out one step of one remediation.
 pub(super) struct StepRunner<'a> {
     pub(super) context: &'a Context,
     pub(super) remediator: &'a Remediator,
@@ -68,6 +66,7 @@ pub(super) enum StepOutcome {
 }
 
 impl NamespaceRemediations {
+    /// Creates the runner of a namespace's remediations. The Namespace's UID is its shard key, as an Ingestor's UID is.
     pub(super) fn new(
         context: Arc<Context>,
         namespace: String,
@@ -83,8 +82,7 @@ impl NamespaceRemediations {
         }
     }
 
-    /// Carries out the remediations of the namespace until the future is dropped. That may happen at any moment,
-    /// since the next core continues from the remediations' statuses.
+    /// Carries out the namespace's remediations until dropped, which is always safe: their statuses hold all progress.
     pub(super) async fn run(mut self, wake: Arc<Notify>) {
         loop {
             let wait = match call::list(&self.context.client, &self.namespace).await {
@@ -112,7 +110,8 @@ impl NamespaceRemediations {
         for name in names {
             match self.advance(&name).await {
                 Ok(next_due_in) => wait = wait.min(next_due_in),
-                // A write has an unknown result. The others wait for the relist, since limits count stored statuses.
+                // A status write has an unknown outcome, so the pass ends, and the caller lists again after this delay.
+                // The rules' rate limits and the check for a busy target need every remediation's true status.
                 Err(relist_after) => return relist_after,
             }
         }
@@ -273,7 +272,8 @@ impl StepRunner<'_> {
         self.remediation.status.clone().unwrap_or_default()
     }
 
-    /// Returns the stored status with the current `observedGeneration`, so that an approval counts only once.
+    /// Returns the stored status with the current `observedGeneration`. An approval is a change of the spec, and is
+    /// acted on only while its generation is unobserved, so writing this status consumes it.
     pub(super) fn observed_status(&self) -> RemediationStatus {
         let mut status = self.stored_status();
         status.observed_generation = self.remediation.metadata.generation;
@@ -293,7 +293,8 @@ impl StepRunner<'_> {
         self.write_status(ready, self.stored_status()).await
     }
 
-    /// Writes `status` with the condition `ready`, if that differs from the stored status.
+    /// Notifies people of a new phase, and writes `status` with the condition `ready`. Writes nothing, and asks for a
+    /// later retry, if this core doesn't own the namespace or may not write, or if the status is unchanged.
     pub(super) async fn write_status(
         &self,
         ready: ConditionState,
@@ -318,7 +319,6 @@ impl StepRunner<'_> {
         Ok(StepOutcome::Stored(Box::new(written)))
     }
 
-    /// Returns the current time in the format of statuses.
     pub(super) fn now_as_text(&self) -> String {
         to_timestamp(self.context.clock.now()).to_string()
     }

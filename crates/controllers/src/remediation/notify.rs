@@ -23,13 +23,13 @@ fn ready_reason(status: &RemediationStatus) -> &str {
 }
 
 impl StepRunner<'_> {
-    /// Creates an Observation that notifies people if the `new` status has another phase, or a proposal to approve.
-    /// Nobody is notified while the reason is `BY_RULE`: the rule may still approve the remediation by itself.
+    /// Creates an Observation that notifies people if the phase of `new` differs from the stored one, or if a proposal
+    /// newly needs a person's approval. Nobody is notified while the rule may still approve the remediation by itself.
     pub(super) async fn notify(&self, new: &RemediationStatus) -> Result<(), StepError> {
         let old = self.stored_status();
-        let has_changed = new.phase != old.phase
-            || new.phase == Some(Phase::Proposed)
-                && (new.plan != old.plan || ready_reason(&old) == BY_RULE);
+        let is_new_proposal = new.plan != old.plan || ready_reason(&old) == BY_RULE;
+        let is_proposed = new.phase == Some(Phase::Proposed);
+        let has_changed = new.phase != old.phase || (is_proposed && is_new_proposal);
         let event = new.phase.and_then(event_type_and_severity);
         let Some((event, severity)) = event.filter(|_| has_changed && ready_reason(new) != BY_RULE)
         else {

@@ -46,7 +46,7 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 /// Age from which an Observation creates no remediation or Job: it may be a repetition, or its cause may be over.
 const MAX_AGE: Duration = Duration::from_hours(24);
 
-/// Value of `status.source.of`. Unlike that of an Ingestor, the position of a rule is valid for all settings.
+/// Stands in for the digest of settings in `status.source.of`: a rule's position is valid for all settings.
 const CURSOR_DIGEST: &str = "rule";
 
 struct RuleLoop {
@@ -59,7 +59,7 @@ struct RuleLoop {
     compiled: Result<Rule, String>,
     status: RemediationRuleStatus,
     informer: Informer,
-    /// True if objects of the target's kind have no namespace; `None` until the API server has said it.
+    /// True if the target's kind is cluster-scoped; `None` until the API server has said it.
     is_cluster_wide: Option<bool>,
     /// `None`: they have to be counted.
     unfinished_jobs: Option<usize>,
@@ -72,7 +72,8 @@ struct RuleLoop {
     written_at: Instant,
 }
 
-/// Runs the loop of a `RemediationRule`, which creates remediations, until it is dropped.
+/// Watches Observations, and creates a `RemediationRule`'s remediations or Jobs, until the future is dropped. The
+/// Namespace's UID is the rule's shard key, as an Ingestor's UID is.
 #[expect(clippy::infinite_loop, reason = "its caller drops it")]
 pub(super) async fn run(
     context: Arc<Context>,
@@ -80,7 +81,7 @@ pub(super) async fn run(
     cached: RemediationRule,
 ) {
     let target = Target::of(&cached.metadata);
-    // The rule is read afresh, since the cached one may lack the last status of the previous owner.
+    // The cached rule may lack the last status of the core that ran it before, so it is read afresh.
     let stored: RemediationRule = loop {
         match call::get(&context.client, Some(&target.namespace), &target.name).await {
             Ok(stored) => break stored,
@@ -113,6 +114,7 @@ pub(super) async fn run(
         let wakeup = rule_loop.informer.feed.next_wakeup();
         let until_wakeup = wakeup.map(|at| at.saturating_duration_since(now.instant));
         let wait = until_wakeup.unwrap_or(POLL_EVERY).min(POLL_EVERY);
+        // The informer needs no backpressure, since each batch is processed before the next is read.
         let has_room = true;
         let event = tokio::time::timeout(wait, rule_loop.informer.next(has_room)).await;
         if let Ok(event) = event {
@@ -121,8 +123,8 @@ pub(super) async fn run(
     }
 }
 
-/// Creates an informer for the Observations in the rule's namespace that have its event type. A new rule begins with
-/// those that are made after it.
+/// Creates an informer, with the core's `own` credentials, for the Observations of the rule's namespace and event type.
+/// It resumes from the position (`place`) in `status.source`. A new rule begins at its own `resourceVersion`.
 fn new_informer(context: &Context, rule: &RemediationRule) -> Informer {
     let event_type = rule.spec.matches.event_type.as_ref();
     let fields = event_type.map_or_else(String::new, |it| format!("spec.eventType={it}"));
@@ -140,8 +142,8 @@ impl RuleLoop {
     /// Passes an event to the informer, applies the rule to the new Observations, and then commits their position.
     async fn on_informer_event(&mut self, event: InformerEvent) {
         let event = observations::ignore_updates(event);
-        self.informer
-            .take(event, self.context.now(), rand::random());
+        let jitter = rand::random();
+        self.informer.take(event, self.context.now(), jitter);
         if let Some(objects) = self.informer.feed.take_batch() {
             // Status writes during the batch keep the old counts, since the next owner would count the batch again.
             self.status_before_batch = Some(self.status.clone());
@@ -153,12 +155,12 @@ impl RuleLoop {
         }
     }
 
-    /// Creates a remediation or a Job for each Observation that matches the rule. Its name follows from the
-    /// Observation, so that another core that sees the same Observations creates none twice.
+    /// Creates a remediation or a Job for each Observation that matches the rule, and counts it as created (`made`) or
+    /// skipped (`passed_over`). The name follows from the Observation, so that no other core creates it again.
     async fn apply_to(&mut self, objects: Vec<Object>) {
         let mut cached_remediations = None;
         let run = self.rule.spec.action.run.clone();
-        // A Job runs in the rule's namespace, whatever the event is about.
+        // The event's namespace is irrelevant for a cluster-scoped target, and for a Job, which runs in the rule's.
         let is_cluster_wide = run.is_some() || self.is_cluster_wide().await;
         for object in objects {
             let Ok(observation) = serde_json::from_slice::<Observation>(&object.body) else {
@@ -191,8 +193,7 @@ impl RuleLoop {
         }
     }
 
-    /// Returns whether objects of the target's kind have no namespace. A kind that the API server doesn't have yet
-    /// counts as one with namespaces.
+    /// Returns whether the target's kind is cluster-scoped. A kind that the API server lacks counts as namespaced.
     async fn is_cluster_wide(&mut self) -> bool {
         if let Some(known) = self.is_cluster_wide {
             return known;
@@ -215,8 +216,7 @@ impl RuleLoop {
         }
     }
 
-    /// Returns the object to change because of an Observation, if the Observation is of the rule's Ingestor, young
-    /// enough, and matches the rule.
+    /// Returns the object to change for an Observation that is of the rule's Ingestor, is young enough, and matches.
     fn target_for(
         &mut self,
         observation: &Observation,
@@ -244,6 +244,7 @@ impl RuleLoop {
         }
     }
 
+    /// Counts an Observation for which no remediation or Job could be created, and keeps the reason for the status.
     fn record_failure(&mut self, observation: &Observation, why: &str) {
         let name = observation.metadata.name.as_deref().unwrap_or_default();
         self.status.failed += 1;
@@ -276,7 +277,8 @@ impl RuleLoop {
         tokio::time::sleep(retry_delay(failure)).await;
     }
 
-    /// Derives the name of the remediation or Job from the rule and the Observation's UID, so that all cores agree.
+    /// Derives the name of the remediation or Job from the rule and the Observation's UID, so that all cores agree. It
+    /// reuses the hash that names Observations, with the rule in the place of the Ingestor.
     fn name_for(&self, observation: &Observation) -> String {
         let rule = Identity {
             uid: self.rule.uid().unwrap_or_default(),
@@ -284,7 +286,8 @@ impl RuleLoop {
             namespace: String::new(),
             namespace_uid: String::new(),
         };
-        names::event(&rule, &observation.uid().unwrap_or_default(), 0)
+        let item_index = 0;
+        names::event(&rule, &observation.uid().unwrap_or_default(), item_index)
     }
 
     /// Creates the remediation, and retries transient failures. `None`: it exists already, or is refused.
@@ -322,7 +325,8 @@ impl RuleLoop {
         }
     }
 
-    /// Writes the status of the `RemediationRule` if it has changed: conditions at once, and counts after a while.
+    /// Writes the rule's status if it has changed: conditions at once, and counts (created, skipped, failed) later.
+    /// During a batch, the counts from before it are written, since a core that takes over would repeat the batch.
     async fn write_status_if_due(&mut self) {
         let now = self.context.now();
         let counts = self.status_before_batch.as_ref().unwrap_or(&self.status);
@@ -357,7 +361,8 @@ impl RuleLoop {
         }
     }
 
-    /// Returns the rule's conditions `Accepted` and `Ready`.
+    /// Returns the rule's conditions `Accepted` and `Ready`. `Stands` means that the watch of Observations is stalled:
+    /// it is forbidden, or the API server doesn't answer (`Lost`) or refuses it.
     fn conditions(&self) -> (ConditionState, ConditionState) {
         let ingestor = &self.rule.spec.matches.ingestor;
         let accepted = match &self.compiled {

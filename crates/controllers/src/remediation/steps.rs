@@ -32,7 +32,8 @@ const BUSY_RETRY: Duration = Duration::from_secs(1);
 const DEFAULT_VERIFY_TIMEOUT: Duration = Duration::from_mins(10);
 
 impl StepRunner<'_> {
-    /// Writes the planned change into the status. `reason` and `why` say why somebody has to approve it.
+    /// Writes the planned change into the status for approval; `reason` and `message` tell a person why that is needed.
+    /// A patch that changes nothing succeeds at once. A rule's remediation first waits for the rule to decide.
     pub(super) async fn propose(&self, plan: &Plan, reason: &str, why: &str) -> StepResult {
         let spec = &self.remediation.spec;
         let is_noop = plan.patch.is_some() && plan.changes.is_empty();
@@ -101,8 +102,7 @@ impl StepRunner<'_> {
         self.begin(&status.plan.unwrap_or_default(), approver).await
     }
 
-    /// Begins a remediation that was approved by a person (`approver`), or in advance by its rule. If the target needs
-    /// other changes than the approved ones, it proposes those instead.
+    /// Begins a remediation approved by a person (`approver`) or its rule. Proposes it anew if its plan has changed.
     pub(super) async fn begin(&self, approved_digest: &str, approver: Option<&str>) -> StepResult {
         require_approval_policy(&self.context.client, &self.remediation.metadata).await?;
         let plan = self.plan_change().await?;
@@ -132,8 +132,8 @@ impl StepRunner<'_> {
         self.propose(plan, "PlanChanged", why).await
     }
 
-    /// Patches or deletes the remediation's target, unless that is done already. If the plan is no longer the approved
-    /// one, proposes the new plan instead.
+    /// Patches the remediation's target, or deletes it if the plan has no patch, unless that is done already. If the
+    /// plan's digest is no longer the approved one, proposes the new plan instead.
     pub(super) async fn apply_change(&self) -> StepResult {
         let mut status = self.stored_status();
         let target = self.find_target().await?;
@@ -145,6 +145,8 @@ impl StepRunner<'_> {
             }
             let dry_run = false;
             let result = if let Some(patch) = &plan.patch {
+                // The patch annotates the target with the remediation's UID, so that it isn't applied twice, and with
+                // the values that the status redacts, for an undo.
                 let mark = self.remediation.metadata.uid.as_deref().unwrap_or_default();
                 let mut patch = plan::with_precondition_and_mark(patch.clone(), &plan.object, mark);
                 if let Some(text) = hidden::annotation(mark, &plan.changes) {
@@ -221,6 +223,7 @@ impl StepRunner<'_> {
             return Err(StepError::permanent("CannotUndo", why));
         };
         let undo = plan::plan_undo(&changes, &object);
+        // The undo annotates the target with this marker, so that it isn't applied twice.
         let mark = format!("{uid}/undone");
         if plan::applied_mark(&object) != Some(&mark) {
             let patch = plan::with_precondition_and_mark(undo.patch, &object, &mark);

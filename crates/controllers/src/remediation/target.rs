@@ -21,7 +21,6 @@ const DEFAULT_RETRY: Duration = Duration::from_secs(5);
 /// How long to wait before planning a remediation again after a conflict: the target has just changed.
 const CONFLICT_RETRY: Duration = Duration::from_millis(50);
 
-/// Reason why a step of a remediation can't be made.
 #[derive(Debug)]
 pub(super) enum StepError {
     /// The step will never be possible.
@@ -46,7 +45,7 @@ pub(super) struct Plan {
 }
 
 impl StepRunner<'_> {
-    /// Computes what the remediation would change in its target's current state. It changes nothing.
+    /// Computes by a dry run what the remediation would change, and the plan's digest, which an approval must name.
     pub(super) async fn plan_change(&self) -> Result<Plan, StepError> {
         let spec = &self.remediation.spec;
         if let Some(Err(error)) = spec.verify.as_ref().map(verify::compile) {
@@ -66,7 +65,7 @@ impl StepRunner<'_> {
             plan::check_restartable(&object, &target_ref.title).map_err(StepError::Permanent)?;
         }
         let changes = self.dry_run(&target_ref, &object, patch.as_ref()).await?;
-        // The admission policy gives the digest its secret key. Without the policy, nobody can approve anyway.
+        // The digest's secret key is the UID of the admission policy. Without that policy, nobody can approve.
         let approvals = fence::approvals(&self.context.client).await;
         let key = match approvals.map_err(StepError::Transient)? {
             Approvals::CheckedSince { policy, .. } => Some(policy),
@@ -82,6 +81,7 @@ impl StepRunner<'_> {
     }
 
     /// Makes a server-side dry run of the patch, or of the deletion if there is no patch. Returns the changed values.
+    /// `target` is the object's API address, as discovery has found it.
     async fn dry_run(
         &self,
         target: &Found,
@@ -95,6 +95,7 @@ impl StepRunner<'_> {
             let deleted = self.remediator.delete(target, uid, dry_run).await;
             return deleted.map(|()| Vec::new()).map_err(classify);
         };
+        // The real patch has an annotation that marks it as applied. The dry run leaves its value empty.
         let trial = plan::with_precondition_and_mark(patch.clone(), object, "");
         let patched = self.remediator.patch(target, &trial, dry_run).await;
         plan::changes(patch, object, &patched.map_err(classify)?).map_err(StepError::Permanent)
@@ -122,7 +123,7 @@ impl StepRunner<'_> {
         }
     }
 
-    /// Classifies a failed API call on the target. A missing right blocks the step, with the RBAC YAML that grants it.
+    /// Classifies a failed API call on the `target` (its API address). A missing RBAC permission blocks the step.
     pub(super) fn classify_failure(&self, failure: Failure, target: &Found) -> StepError {
         if let Some(refusal) = missing_right(&failure, || self.grant_yaml(&failure, target)) {
             return StepError::Blocked(refusal);
@@ -135,7 +136,7 @@ impl StepRunner<'_> {
         }
     }
 
-    /// Returns the RBAC objects that allow the remediation to read and change its target.
+    /// Returns the RBAC YAML that lets the namespace's service account `ACCOUNT` read and change the `target`.
     fn grant_yaml(&self, failure: &Failure, target: &Found) -> String {
         let (group, resource) = (&target.group, &target.resource);
         let is_deletion = self.remediation.spec.action.delete.is_some();
@@ -171,7 +172,7 @@ pub(super) fn retry_delay(failure: &Failure) -> Duration {
     }
 }
 
-/// Returns the refusal if a call has failed because a right is missing. `grant` returns the YAML that grants it.
+/// Returns a refusal with instructions if RBAC has denied a call. `grant_yaml` builds the YAML that permits the call.
 pub(super) fn missing_right(failure: &Failure, grant: impl FnOnce() -> String) -> Option<Refusal> {
     let message = failure.cause.to_string();
     // Admission policies and quotas answer 403, too, but only RBAC says "User … cannot …".

@@ -15,8 +15,7 @@ use api::{
 };
 use base::{LogId, Millis};
 
-/// Returns the digest of an Ingestor's settings about the objects or logs that it follows. A stored reading
-/// position is valid only for the settings with which it was reached.
+/// Returns the digest of a source's settings. A stored cursor is valid only for the settings that it was reached with.
 #[must_use]
 pub fn digest(source: ClusterSource<'_>) -> String {
     // Serialization leaves out fields with default values, so that a field added in a later release changes no digest.
@@ -26,7 +25,8 @@ pub fn digest(source: ClusterSource<'_>) -> String {
     bytes.map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Returns the settings of a source that change how its objects are followed.
+/// Converts `spec.source.informer` to list/watch settings: whether existing objects (`initial`) and `deletions` become
+/// events, and in which namespaces.
 #[must_use]
 pub const fn following(informer: &Informer) -> Following {
     Following {
@@ -43,8 +43,7 @@ pub const fn following(informer: &Informer) -> Following {
     }
 }
 
-/// How to follow the Pods whose logs a source reads. A core that begins knows no Pods, so the watch first reports
-/// all that exist.
+/// How to follow the Pods whose logs a source reads. A starting core knows none, so all existing ones are reported.
 pub const PODS: Following = Following {
     initial: Initial::Emit,
     scope: Scope::Namespace,
@@ -62,6 +61,7 @@ const fn missed_from_status(missed: ingestor::Missed) -> Missed {
     }
 }
 
+/// Converts the cause of a gap (a period in which a source may have missed events) to the status's enum for it.
 const fn missed_to_status(missed: Missed) -> ingestor::Missed {
     match missed {
         Missed::Replaced => ingestor::Missed::Replaced,
@@ -79,8 +79,9 @@ pub(crate) fn stored_journal_id(followed: Option<&Followed>) -> Option<LogId> {
     u32::from_str_radix(log, 16).ok().map(LogId)
 }
 
-/// Parses the cursor of a source of objects from `status.source`. The cursor is empty if it was stored for other
-/// settings: `followed.of` must equal `digest`, the digest of the current ones.
+/// Parses the cursor of a source of objects from `status.source`; empty unless it was stored for (`of`) the current
+/// `settings_digest`. `place` is the position `After` a watched version or `Within` a list, which has the version of
+/// its `first` page and the one synced before it (`above`). `told` and `seen` both count sent events.
 #[must_use]
 pub fn progress(followed: Option<&Followed>, digest: &str) -> Progress {
     let Some(followed) = followed.filter(|followed| followed.of == digest) else {
@@ -104,8 +105,8 @@ pub fn progress(followed: Option<&Followed>, digest: &str) -> Progress {
     }
 }
 
-/// Returns since when an Ingestor's source lags behind, by its status. `None`: it doesn't, or the status was written
-/// for other settings (`followed.of` isn't their current `digest`).
+/// Returns since when an Ingestor's source lags behind, by its status. `None`: it doesn't lag, or the status is
+/// outdated: its field `of` holds the digest of other settings.
 #[must_use]
 pub fn behind_since(ingestor: &Ingestor, digest: &str) -> Option<Millis> {
     let followed = ingestor.status.as_ref()?.source.as_ref();
@@ -113,6 +114,7 @@ pub fn behind_since(ingestor: &Ingestor, digest: &str) -> Option<Millis> {
     followed.behind_since.as_deref().and_then(parse_time)
 }
 
+/// Parses from `status.source` the last period in which the source may have missed events, and its cause (`missed`).
 fn gap_from_status(followed: &Followed) -> Option<feed::Gap> {
     let gap = followed.last_gap.as_ref()?;
     Some(feed::Gap {
@@ -122,8 +124,9 @@ fn gap_from_status(followed: &Followed) -> Option<feed::Gap> {
     })
 }
 
-/// Parses the cursor of a source of log lines from `status.source`. `None`: there is none, or it was stored for other
-/// settings (`followed.of` isn't their current `digest`), so that reading begins anew.
+/// Parses the cursor of a source of logs from `status.source`: each container's `last` stored line, the `ended`
+/// containers, the count of sent lines (`told`, `seen`), and the count and last of the gaps (periods of missed lines).
+/// `None`: there is no cursor, or it was stored for (`of`) another `settings_digest`.
 #[must_use]
 pub fn lines(followed: Option<&Followed>, digest: &str) -> Option<TailsProgress> {
     let followed = followed.filter(|followed| followed.of == digest)?;
@@ -157,8 +160,8 @@ pub fn lines(followed: Option<&Followed>, digest: &str) -> Option<TailsProgress>
     })
 }
 
-/// Returns the cursor of a new source of log lines, which begins with the lines from `now` on. The time is rounded
-/// down to the second, as a status keeps it.
+/// Returns the cursor of a new source of logs: no `last` lines, `ended` containers, sent lines (`told`) or gaps yet. It
+/// begins at `now`, rounded down to the second as in a status.
 #[must_use]
 pub const fn new_log_cursor(now: Millis) -> TailsProgress {
     TailsProgress {
@@ -190,7 +193,8 @@ fn gap_to_status(gap: &feed::Gap) -> Gap {
     }
 }
 
-/// Converts the cursor of a source of log lines to `status.source`. `digest` identifies the source's settings.
+/// Converts the cursor of a source of logs to `status.source` (`Followed`): each container's `last` stored line, the
+/// `ended` containers, and the count of sent lines (`told`, `seen`). `of` says for which settings it is valid.
 #[must_use]
 pub fn followed_lines(lines: &TailsProgress, digest: &str) -> Followed {
     let last = lines.last.iter().map(|(container, last)| LastLine {
@@ -216,8 +220,9 @@ pub fn followed_lines(lines: &TailsProgress, digest: &str) -> Followed {
     }
 }
 
-/// Converts the cursor of a source of objects to `status.source`. `digest` identifies the source's settings. During a
-/// list, `version` is the `resourceVersion` that was synced before it, and `list` has that of its first page.
+/// Converts the cursor of a source of objects to `status.source` (`Followed`). `of` says for which settings it is
+/// valid, and `told` and `seen` count sent events. `Within` a list, `version` is the `resourceVersion` synced before
+/// the list (`above`), and `list` has that of its `first` page.
 #[must_use]
 pub fn followed(progress: &Progress, digest: &str) -> Followed {
     let text = |version: Option<u64>| version.map(|version| version.to_string());
@@ -244,7 +249,8 @@ pub fn followed(progress: &Progress, digest: &str) -> Followed {
     }
 }
 
-/// Returns whether the status (`stored`) already has the `reported` cursor, for the same digest of settings (`of`).
+/// Returns whether the `stored` `status.source` already has the `reported` cursor: the same digest of the source's spec
+/// (`of`), and the same position in the watch (`version`), in a `list`, and in the logs (`lines`).
 #[must_use]
 pub fn is_stored(reported: &Followed, stored: Option<&Followed>) -> bool {
     stored.is_some_and(|stored| {

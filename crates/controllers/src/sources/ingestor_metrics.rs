@@ -1,5 +1,4 @@
-//! Provides metrics of single sources, computed whenever they are collected. They name a limited number of sources,
-//! so that the number of series doesn't grow with what users create.
+//! Provides metrics of single sources, computed at each scrape, for a limited number of them to bound the series.
 
 use std::{
     cmp::Reverse,
@@ -23,7 +22,6 @@ use ops::metrics::INGESTOR;
 /// Maximum number of Ingestors that the metrics name, to limit their time series.
 const MAX_LABELLED: usize = 100;
 
-/// Metrics about the objects or logs that one Ingestor follows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct SourceGauges {
     pub(super) namespace: Box<str>,
@@ -39,7 +37,7 @@ impl SourceGauges {
     /// Returns a key for sorting: first the sources that are behind for longest, then those that missed changes most
     /// recently, then those with the most changes or log lines.
     fn rank(&self) -> impl Ord + use<> {
-        // Gaps that only lost intermediate versions don't count: the newest version of each object was delivered.
+        // `Replaced` gaps don't count: they lost only intermediate versions, and each object's newest was delivered.
         let missed = self.missed.iter();
         let missed = missed.filter(|(cause, _)| **cause != Missed::Replaced);
         let missed = missed.map(|(_, at)| at.0).max();
@@ -78,6 +76,7 @@ impl Series {
         })
     }
 
+    /// Fills in one source's series. They are new for each scrape, so the counter is incremented from 0 to its total.
     fn set(&self, gauges: &SourceGauges, now: Instant) {
         let labels: [&str; 2] = [&gauges.namespace, &gauges.ingestor];
         self.seen.with_label_values(&labels).inc_by(gauges.seen);

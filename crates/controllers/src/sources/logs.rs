@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use feed::{
     Feed, FeedState, Missed, Now, Progress, Trouble,
-    tails::{Container, LogError, Tails, TailsProgress as LogProgress},
+    tails::{Container, LogError, Tails, TailsProgress},
 };
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use kube::client::Body;
@@ -29,7 +29,7 @@ pub(super) struct Logs {
 }
 
 impl Logs {
-    pub(super) fn new(reader: Reader, only_container: Option<&str>, stored: LogProgress) -> Self {
+    pub(super) fn new(reader: Reader, only_container: Option<&str>, stored: TailsProgress) -> Self {
         Self {
             tails: Tails::new(only_container.map(Into::into), stored),
             reader,
@@ -37,15 +37,17 @@ impl Logs {
         }
     }
 
-    /// Applies the changes of Pods from `feed`, opens the container logs that are due, and starts a due RBAC check.
+    /// Applies the changes of Pods from `pod_feed`, opens the container logs that are due, and starts a due RBAC check.
+    /// The Pods are all listed once the feed `Follows` (is watching). It `Stands` while it is stalled by an error.
     pub(super) fn reconcile(&mut self, feed: &mut Feed, now: Now) {
         while let Some(pods) = feed.take_batch() {
             self.tails.update_pods(now, &pods);
-            feed.on_appended(now, 0);
+            let oversized_count = 0;
+            feed.on_appended(now, oversized_count);
         }
         let gap = feed.progress().gap.map(|gap| gap.missed);
         if matches!(gap, Some(Missed::Deletions | Missed::Restored)) {
-            // Deletions of Pods may have been missed, so all Pods are listed again.
+            // Deletions of Pods may have been missed, as after etcd was restored, so all Pods are listed again.
             *feed = Feed::new(cursor::PODS, Progress::default());
             self.tails.relist_pods();
         }
@@ -82,7 +84,6 @@ impl Logs {
         self.tails.on_denied(now);
     }
 
-    /// Closes the logs of all containers.
     pub(super) fn close(&mut self) {
         self.pending.clear();
     }

@@ -8,23 +8,22 @@ use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, Registry};
 use journal::batch::BatchCounts;
 use ops::metrics::Registrar;
 
-/// Upper bounds of the buckets for the wait for the journal, in seconds: from a sync (1 ms) to a journal that takes
-/// nothing for a minute.
+/// Buckets of the append latency, in seconds: from one sync (1 ms) to a journal that takes nothing for a minute.
 const APPEND_BUCKETS: &[f64] = &[0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0, 60.0];
 
 #[derive(Clone, Debug)]
 pub struct Metrics {
     events: IntCounterVec,
     gaps: IntCounterVec,
-    /// Number of pages of lists that the sources read from the API server.
     pub lists: IntCounter,
-    /// Number of sources, which follow objects or logs, that run on this core.
     pub running: IntGauge,
     /// Number of Ingestors on this core whose objects or logs can't be followed without delay at the moment.
     pub behind: IntGauge,
     append_seconds: Histogram,
 }
 
+/// Returns the metric label for the cause of a gap, a period in which a source may have missed events. `Replaced`:
+/// intermediate versions were lost. `Restored`: etcd was restored. `Lines`: logs vanished. `Containers`: too many.
 pub(super) const fn label(missed: Missed) -> &'static str {
     match missed {
         Missed::Replaced => "replaced",
@@ -37,7 +36,8 @@ pub(super) const fn label(missed: Missed) -> &'static str {
 }
 
 impl Metrics {
-    /// Registers the metrics about the objects and logs that Ingestors follow.
+    /// Registers the metrics of sources: events appended to the journal by outcome, gaps (periods of possibly missed
+    /// events) by cause, list pages, running and lagging sources, and the append latency.
     ///
     /// # Errors
     /// A metric with one of these names is registered already.
@@ -69,7 +69,7 @@ impl Metrics {
                 APPEND_BUCKETS,
             )?,
         };
-        // So that the series exist from the start.
+        // The series exist from the start.
         metrics.count_events(BatchCounts::default());
         for missed in [
             Missed::Replaced,

@@ -16,11 +16,9 @@ use base::{IngestorUid, LogId, Millis};
 /// Time without a working watch after which an Ingestor's changes count as read late. A new watch opens faster.
 const BEHIND_AFTER: Duration = Duration::from_secs(5);
 
-/// Shortest time between two reports that say only that more objects or log lines were read. Statuses aren't
-/// checked more often either. With hundreds of containers, one report costs as much as many log lines.
+/// Minimum time between reports of mere progress. Statuses are checked no more often, and large cursors are costly.
 const REPORT_EVERY: Duration = Duration::from_millis(200);
 
-/// How far a source has read its objects or log lines.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum SourceProgress<'a> {
     Objects(&'a Progress),
@@ -52,11 +50,11 @@ pub(super) struct Reporter {
     counts_as_behind: bool,
     gap_count: u64,
     gauges: SourceGauges,
-    /// Cancelled when the source is stopped.
     stop: CancellationToken,
 }
 
 impl SourceProgress<'_> {
+    /// Returns how many events the source has appended to journals (`told`).
     fn events_sent(self) -> u64 {
         match self {
             Self::Objects(progress) => progress.told,
@@ -64,6 +62,7 @@ impl SourceProgress<'_> {
         }
     }
 
+    /// Returns the number of gaps (periods in which the source may have missed events), and the last of them.
     fn gaps(self) -> (u64, Option<Gap>) {
         match self {
             Self::Objects(progress) => (progress.gaps, progress.gap),
@@ -71,6 +70,7 @@ impl SourceProgress<'_> {
         }
     }
 
+    /// Converts the progress to the Ingestor's `status.source`. `settings_digest` is the digest of the source's spec.
     fn followed(self, digest: &str) -> Followed {
         match self {
             Self::Objects(progress) => cursor::followed(progress, digest),
@@ -80,7 +80,8 @@ impl SourceProgress<'_> {
 }
 
 impl Reporter {
-    /// Creates the reporter of a source. `gap_count` and `last_gap` are those that the status has so far.
+    /// Creates the reporter of a source's progress and lag to its Ingestor's status and the metrics. `gap_count` and
+    /// `last_gap` are the periods of possibly missed events (`missed` is the cause) that the status has so far.
     pub(super) fn new(
         sources: Arc<Sources>,
         uid: &IngestorUid,
@@ -131,8 +132,8 @@ impl Reporter {
         !self.has_unreported_events && self.published.as_ref().is_some_and(is_in_status)
     }
 
-    /// Tracks since when the source lags behind, possibly from the previous owner's time on. Returns that time for
-    /// the status once the lag has lasted for `BEHIND_AFTER`.
+    /// Tracks since when the source lags, that is, isn't up to date (`Follows`). A lag that began under the previous
+    /// core keeps its start time. Returns that time for the status once the lag has lasted for `BEHIND_AFTER`.
     fn update_behind(&mut self, feed_state: &FeedState, now: Now) -> Option<String> {
         if *feed_state == FeedState::Follows {
             (self.behind_since, self.inherited_behind_since) = (None, None);
@@ -145,7 +146,7 @@ impl Reporter {
         (duration >= BEHIND_AFTER).then(|| to_timestamp(wall).to_string())
     }
 
-    /// Counts new periods with missed changes in the metrics, which also show when the last period ended.
+    /// Counts a new gap (a period of possibly missed events) in the metrics by cause (`missed`), and records its end.
     fn count_gaps(&mut self, (gap_count, gap): (u64, Option<Gap>)) {
         if let Some(gap) = gap {
             if gap_count > self.gap_count {
@@ -156,8 +157,9 @@ impl Reporter {
         self.gap_count = gap_count;
     }
 
-    /// Reports the source's state and progress for the Ingestor's status. A change of state, lag, gaps or journal is
-    /// reported at once. Progress alone is throttled to [`REPORT_EVERY`], and to [`IDLE_STATUS_INTERVAL`] if it has no event.
+    /// Publishes the source's state (`standing`) and cursor (`followed`) for the Ingestor's status. A change of state,
+    /// lag, gap count or journal is published at once. Other progress is throttled to [`REPORT_EVERY`], or to
+    /// [`IDLE_STATUS_INTERVAL`] if only the watch position has moved.
     pub(super) fn report(
         &mut self,
         now: Now,
@@ -167,7 +169,7 @@ impl Reporter {
     ) {
         if feed_state == FeedState::Begins {
             if self.published.is_none() {
-                // Nothing is known yet, so the status stays as the previous owner wrote it.
+                // The source is starting and knows nothing yet, so the status stays as the previous core wrote it.
                 return;
             }
             // A running source of log lines is back at `Begins` while it relists its Pods.
@@ -180,7 +182,8 @@ impl Reporter {
             let metrics = &self.sources.metrics;
             metrics.behind.add(if is_behind { 1 } else { -1 });
         }
-        let is_urgent = is_behind != was_behind || progress.gaps().0 != self.gap_count;
+        let (gap_count, _) = progress.gaps();
+        let is_urgent = is_behind != was_behind || gap_count != self.gap_count;
         let published_state = self.published.as_ref().map(|published| &published.standing);
         if !is_urgent
             && published_state == Some(&feed_state)
@@ -208,7 +211,8 @@ impl Reporter {
         self.publish_if_changed(now.instant, SourceState { followed, standing });
     }
 
-    /// Publishes a state that has changed. A new position alone counts as a change only every [`IDLE_STATUS_INTERVAL`].
+    /// Publishes the source's state and gauges if they have changed. `followed` is the future `status.source`. A new
+    /// watch position (`version` and `time`) alone counts as a change only every [`IDLE_STATUS_INTERVAL`].
     fn publish_if_changed(&mut self, now: Instant, mut state: SourceState) {
         if let Some(published) = &self.published {
             let with_old_position = Followed {

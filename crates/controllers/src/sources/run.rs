@@ -32,8 +32,7 @@ use resources::{
     objects::{Answer, Objects, Which},
 };
 
-/// Longest time for which a source's batch of events waits in memory for a gateway, which may just be learning of
-/// the Ingestor. Later the batch is dropped, and read again. `GATEWAY_RETRY` is how often to look for a gateway.
+/// How long a batch waits for a gateway, which may just be learning of the Ingestor, and how often one is looked for.
 const HOLD_BATCH_FOR: Duration = Duration::from_secs(3);
 const GATEWAY_RETRY: Duration = Duration::from_millis(200);
 
@@ -47,8 +46,7 @@ pub(super) struct Source {
     informer: Informer,
     logs: Option<Logs>,
     gateway_choice: GatewayChoice,
-    /// True if the Ingestor's status says how far objects or logs were read under the present settings. If it
-    /// doesn't yet, these are new, and events go only to a gateway that already has the new rules for them.
+    /// True if the status has a cursor for the current settings. Until then, a gateway must first have loaded them.
     has_stored_cursor: bool,
     appending: Option<Appending>,
     /// A batch of events that no journal takes yet, and since when it waits.
@@ -61,8 +59,8 @@ pub(super) struct Source {
 }
 
 impl Source {
-    /// Creates the source of an Ingestor's objects or log lines, which resumes from the cursor in the status. `digest`
-    /// identifies the source's settings: if the status has another one, the source begins anew.
+    /// Creates the source of an Ingestor's objects or log lines. It resumes from the cursor in the status, unless that
+    /// has another `settings_digest`. `None`: the Ingestor has no source inside the cluster.
     pub(super) fn new(
         context: Arc<Context>,
         sources: Arc<Sources>,
@@ -116,7 +114,8 @@ impl Source {
         })
     }
 
-    /// Follows the source's objects or logs, and sends events to a journal, until it is dropped.
+    /// Follows the source's objects or logs until it is dropped. Each turn reports the status, appends a batch to a
+    /// journal, starts the informer's next API request (`ask`), and waits for the next result or timer.
     pub(super) async fn run(mut self) {
         let clock = Arc::clone(&self.context.clock);
         loop {
@@ -150,6 +149,7 @@ impl Source {
         }
     }
 
+    /// Passes an event to the informer, and counts list pages, including those of old snapshots (`ListedBefore`).
     fn on_informer_event(&mut self, event: InformerEvent) {
         if let InformerEvent::Answer(Answer::Listed(..) | Answer::ListedBefore(..)) = event {
             self.sources.metrics.lists.inc();
@@ -176,7 +176,7 @@ impl Source {
         }
     }
 
-    /// Returns the source's next events for a journal, if there are any.
+    /// Returns the next events for a journal: log lines if this is a source of logs, and otherwise changed objects.
     fn take_batch(&mut self) -> Option<Vec<Sourced>> {
         let uid = &self.uid;
         if let Some(logs) = &mut self.logs {
@@ -187,8 +187,7 @@ impl Source {
         Some(objects.map(|object| object_event(uid, object)).collect())
     }
 
-    /// Starts to append the next batch of events to a gateway's journal. If no gateway is available, the batch waits
-    /// for up to `HOLD_BATCH_FOR`, and then fails.
+    /// Starts to append the next batch to a journal. Without a gateway, it waits up to `HOLD_BATCH_FOR`, then fails.
     fn append(&mut self) {
         let now = self.context.clock.instant();
         if self.appending.is_none() && self.waiting_batch.is_none() {
@@ -216,8 +215,8 @@ impl Source {
         }
     }
 
-    /// Returns the gateway for the next batch, or the reason why there is none. A source without a stored cursor has
-    /// new settings, and waits until the gateway has loaded them.
+    /// Returns the gateway for the next batch. A failover to another one waits until the status has the current cursor.
+    /// If the status has no cursor for the source's settings, these are new, so the gateway must have loaded them.
     fn choose_gateway(&mut self) -> Result<Arc<dyn Gateway>, Trouble> {
         let no_gateway = |why: &str| Trouble::NoGateway(why.to_owned());
         if !self.context.ownership.may_write() {
@@ -245,6 +244,7 @@ impl Source {
         is_waiting.then(|| self.context.clock.instant() + GATEWAY_RETRY)
     }
 
+    /// Acknowledges the batch that a journal has stored, or handles the journal's refusal (`NotTaken`).
     fn on_append_result(&mut self, log: LogId, result: Result<BatchCounts, NotTaken>) {
         let now = self.context.now();
         match result {
@@ -268,6 +268,7 @@ impl Source {
         }
     }
 
+    /// Drops unstored events after a failed append. The log tailer, or for objects the informer, rereads them later.
     fn on_append_failed(&mut self, trouble: Trouble) {
         (self.waiting_batch, self.buffered_since) = (None, None);
         let jitter = rand::random();
@@ -287,7 +288,7 @@ impl Source {
         let mut progress = SourceProgress::Objects(self.informer.feed.progress());
         if let Some(logs) = &self.logs {
             progress = SourceProgress::Lines(logs.tails.progress());
-            // The state of the logs counts once the Pods are known.
+            // The state of the logs counts once the watch of Pods is up to date (`Follows`).
             if state == FeedState::Follows {
                 state = logs.tails.state();
             }

@@ -1,17 +1,16 @@
-//! Reads a list of objects page by page. Where deletions count, a sweep compares it with an earlier list: objects
-//! that are only there were deleted.
+//! Reads a list page by page. A deletion scan compares it with an old snapshot: objects only in that were deleted.
 
 use super::{API_BACKOFF, Feed, MAX_BATCH_BYTES, MAX_BATCH_OBJECTS, Step};
 use crate::{Ask, List, Missed, Now, Object, Page, WatchPosition, backoff, sweep::Sweep};
 
 impl Feed {
-    /// Discards the sweep, which is the search for deleted objects by comparing an earlier list with the current one.
+    /// Discards the deletion scan, which finds deleted objects by comparing an old snapshot with the current list.
     pub(super) fn reset_sweep(&mut self) {
         (self.sweep, self.swept_version, self.position_after_sweep) = (None, None, None);
     }
 
-    /// Returns the request for the next page of a list. If deletions count, a relist starts a sweep: it also pages
-    /// through the list as of the last synced `resourceVersion`, to find the objects that were deleted since.
+    /// Returns the request for the next page of a list. If deletions become events, a relist also pages through a
+    /// snapshot at the last synced `resourceVersion` (`ApiRequest::Past`), to find the objects deleted since.
     pub(super) fn next_page_request(&mut self, list: &List) -> Ask {
         let limit = self.page_limit;
         if self.settings.deletions
@@ -37,8 +36,8 @@ impl Feed {
         Ask::Page { limit, token }
     }
 
-    /// Processes a page of the current list: buffers the objects that the journal lacks, and advances the position.
-    /// While a sweep (the comparison with an earlier list that finds deletions) runs, the position isn't committed.
+    /// Buffers a list page's objects that changed after the last synced version, and advances to the next page, or to a
+    /// watch `After` the version of the `first` page. During a deletion scan, the position isn't committed.
     pub fn on_page(&mut self, now: Now, page: Page, response_bytes: usize) {
         let Some(WatchPosition::Within(list)) = self.position.take() else {
             return;
@@ -58,6 +57,7 @@ impl Feed {
         };
         let newer: Vec<Object> = page.objects.into_iter().filter(is_new).collect();
         if synced_version.is_some() && !newer.is_empty() && !self.is_gap_recorded {
+            // A relist shows only each object's latest state, so intermediate versions may have been missed.
             self.is_gap_recorded = true;
             self.record_gap(now, Missed::Replaced);
         }
@@ -81,8 +81,7 @@ impl Feed {
         }
     }
 
-    /// Processes a page of the list as of an earlier `resourceVersion`. The sweep compares it with the current list,
-    /// to find deleted objects.
+    /// Compares a page of the snapshot at the last synced `resourceVersion` with the current list, to find deletions.
     pub fn on_earlier_page(&mut self, now: Now, page: Page, response_bytes: usize) {
         self.on_page_received(&page, response_bytes);
         if let Some(sweep) = &mut self.sweep {
@@ -93,7 +92,8 @@ impl Feed {
         self.finish_list_if_done(now);
     }
 
-    /// Gives up the search for deleted objects, since the API server has dropped the earlier list, and records a gap.
+    /// Gives up the search for deleted objects, since the API server no longer serves the old snapshot. Reports that
+    /// deletions may have been missed, marks the snapshot as scanned so that it isn't retried, and resumes the list.
     pub(super) fn abandon_sweep(&mut self, now: Now) {
         self.record_gap(now, Missed::Deletions);
         self.swept_version = self.sweep.take().map(|sweep| sweep.version);
@@ -109,7 +109,7 @@ impl Feed {
             self.expirations = self.expirations.saturating_add(1);
         }
         if !must_relist && self.sweep.is_some() {
-            // The position isn't committed while the search for deleted objects (the sweep) runs.
+            // The position isn't committed while the deletion scan runs.
             self.position = Some(list);
         } else {
             self.reset_sweep();
@@ -140,9 +140,9 @@ impl Feed {
         }
     }
 
-    /// Ends the sweep (the search for deleted objects) once the earlier and the current list are fully compared.
-    /// Records a gap if the earlier list is at the version where another core stopped: that core may have reported
-    /// objects that were created and deleted between the two lists, and these deletions can't be found.
+    /// Ends the deletion scan once the old snapshot is fully compared with the current list. If the snapshot is at the
+    /// version where the previous core stopped, reports possibly missed deletions: that core may have sent objects that
+    /// were created after the snapshot and are deleted by now. Those appear in neither list.
     fn finish_sweep_if_done(&mut self, now: Now) {
         let Some(sweep) = self.sweep.take_if(|sweep| sweep.is_done()) else {
             return;
@@ -154,7 +154,7 @@ impl Feed {
         }
     }
 
-    /// Switches from listing to watching, once the last page is read and the search for deleted objects is over.
+    /// Advances to the start of the watch, which the list's last page has set, once the deletion scan is over too.
     fn finish_list_if_done(&mut self, now: Now) {
         if self.sweep.is_none()
             && let Some(position) = self.position_after_sweep.take()

@@ -5,12 +5,10 @@ use std::time::{Duration, Instant};
 use super::{Feed, Step, WATCH_TIMEOUT};
 use crate::{Failure, Now, Version, WatchEvent, WatchPosition};
 
-/// How much earlier or later than requested a watch may end and still count as normal. Any other end counts as a
-/// lost connection, since the next one may lead to another API server.
+/// Tolerance for a watch's normal end. Any other end counts as a lost connection: the next may reach another server.
 const TIMEOUT_TOLERANCE: Duration = Duration::from_secs(5);
 
-/// Time after which a watch counts as accepted by the API server although nothing has changed: a refusal comes
-/// sooner. A watch that has sent a line counts at once.
+/// Time after which a watch without events counts as accepted by the API server: a refusal comes sooner.
 pub(super) const GRANTED_AFTER: Duration = Duration::from_secs(2);
 
 impl Feed {
@@ -29,7 +27,7 @@ impl Feed {
             .map_or(0, WatchPosition::newest_version)
     }
 
-    /// Treats a quiet watch as accepted by the API server once it has stayed open for `GRANTED_AFTER`.
+    /// Treats a quiet watch as accepted after `WATCH_ACCEPTED_AFTER`: an error such as 410 Gone comes sooner.
     pub fn on_tick(&mut self, now: Instant) {
         if let Step::Watching { opened_at, .. } = self.step
             && now.saturating_duration_since(opened_at) >= GRANTED_AFTER
@@ -38,7 +36,8 @@ impl Feed {
         }
     }
 
-    /// Processes a change from the watch. An error ends the watch.
+    /// Buffers a changed object, or a deleted one if deletions become events, and advances the position. An error ends
+    /// the watch: `Forgotten` is 410 Gone, which leads to a relist, and `Lost` is retried after a backoff.
     pub fn on_watch_event(&mut self, now: Now, event: WatchEvent, jitter: f64) {
         match event {
             WatchEvent::Added(object) | WatchEvent::Modified(object) => {
@@ -66,8 +65,8 @@ impl Feed {
 
     /// Handles a watch that has ended without an error. An end near the requested timeout is normal.
     ///
-    /// An immediate end without any change counts as 410 Gone. Kubernetes keeps no `events` in its watch cache, so
-    /// their watches have no bookmarks, and one from an expired version may just end. Any other end is a failure.
+    /// An immediate end without any change counts as 410 Gone (`Forgotten`): the kind `Event` has no watch cache and no
+    /// bookmarks, so its watch from an expired version may just end. Any other end is a transient failure (`Lost`).
     pub fn on_watch_ended(&mut self, now: Now, jitter: f64) {
         let Step::Watching {
             opened_at,
@@ -100,7 +99,7 @@ impl Feed {
         (self.api_trouble, self.expirations) = (None, 0);
     }
 
-    /// Records that the watch has sent every change up to this version.
+    /// Records that the watch has sent every change up to `version`, which also shows that the API server accepted it.
     fn advance_watch(&mut self, now: Now, version: Version) {
         if let Step::Watching { has_events, .. } = &mut self.step {
             *has_events = true;

@@ -9,8 +9,8 @@ use super::{
 use crate::Gap;
 
 impl Tail {
-    /// Creates the reading state of a container's log. `last_stored` is its last line in the journal. `completed_run`
-    /// is the restart count of the last run whose whole log the journal has.
+    /// Creates the reading state of a container's log. A run is one start of the container, numbered by its restart
+    /// count. `last_stored` is the last line in the journal, and `fully_read_run` the last run that is there in full.
     fn new(
         pod: Box<str>,
         status: ContainerLog,
@@ -60,8 +60,8 @@ impl Tail {
         (self.completed_run != Some(current)).then_some(current)
     }
 
-    /// Returns the time from which lines may be missing if the log of `unread_run` is lost: that of the last line that
-    /// was read, or else the start of that run, or else `fallback`.
+    /// Returns since when lines may be missing if the log of a container instance (`unread_run`, its restart count) is
+    /// lost: the time of the last line that was read, or else the start of that instance, or else `fallback`.
     pub(super) fn gap_start(&self, unread_run: u32, fallback: Millis) -> Millis {
         let is_current_run = unread_run == self.status.restarts;
         let started_at = self.status.started_at.filter(|_| is_current_run);
@@ -86,7 +86,7 @@ impl Tail {
 }
 
 impl Tails {
-    /// Marks all containers of a Pod as ended, if the Pod has finished or was deleted. Its status doesn't always show
+    /// Marks all containers of a finished or deleted Pod as finished or deleted. The Pod's status doesn't always show
     /// that: an evicted Pod names no containers any more, and a Pod on a lost node still shows them as running.
     pub(super) fn update_pod_phase(&mut self, uid: &str, is_finished: bool, is_deleted: bool) {
         if !is_finished && !is_deleted {
@@ -115,7 +115,8 @@ impl Tails {
         }
     }
 
-    /// Stores the current status of a container, and begins to track it if it is new.
+    /// Stores a container's status. A new one is tracked from its committed `last` line or `ended` run (restart count),
+    /// and is ignored if `MAX_TRACKED_CONTAINERS` are tracked already.
     pub(super) fn update_container(
         &mut self,
         container: Container,
@@ -146,15 +147,15 @@ impl Tails {
         }
     }
 
-    /// Records that all Pods are listed, and drops the containers of Pods that weren't in the list. A stored cursor
-    /// without a container is recorded as a gap: its Pod was deleted, and the lines after the cursor are lost.
+    /// Records that all Pods are listed, and drops the containers of unlisted Pods. If a stored cursor (`last` line)
+    /// has no container, its Pod was deleted, so the lines after it are reported as missed (a gap).
     pub fn finish_pod_list(&mut self, now: Now) {
         if std::mem::replace(&mut self.is_pod_list_complete, true) {
             return;
         }
         let cursors = self.progress.last.iter();
-        let lost_since = cursors.filter(|(container, _)| !self.tails.contains_key(*container));
-        let lost_since = lost_since.map(|(_, last)| last.mark.millis()).min();
+        let orphaned = cursors.filter(|(container, _)| !self.tails.contains_key(*container));
+        let lost_since = orphaned.map(|(_, last)| last.mark.millis()).min();
         self.prune_progress();
         if let Some(lost_since) = lost_since {
             self.record_gap(now, Missed::Lines, lost_since);
@@ -189,7 +190,7 @@ impl Tails {
         let Some(tail) = self.tails.get(container).filter(|tail| tail.is_deleted) else {
             return;
         };
-        // For containers that aren't followed, `Missed::Containers` was reported already.
+        // A container that the limit `MAX_FOLLOWED` kept from being followed was already reported as missed.
         let has_slot = tail.is_followed || self.overflow_since.is_none();
         if has_slot && !tail.is_fully_read() {
             let unread_run = tail.next_run_to_read().unwrap_or(tail.status.restarts);
@@ -201,9 +202,9 @@ impl Tails {
         self.prune_progress();
     }
 
-    /// Stops following a container that has ended for good, once the journal has its last log line, so that another
-    /// container can be followed. The ended one is remembered until the Pod is deleted, since another core would
-    /// otherwise send all lines again.
+    /// Stops following a finished container once the journal has its last line, which frees a slot for another one. The
+    /// progress then lists it as `ended` in place of its `last` line, so that no other core sends its lines again. If
+    /// that list is full, the container keeps its slot.
     pub(super) fn unfollow_if_finished(&mut self, container: &Container) {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
@@ -221,9 +222,10 @@ impl Tails {
         }
     }
 
-    /// Renews the reported gap while there are more containers than can be followed, so that the status keeps it.
+    /// Reports again that containers exceed `MAX_FOLLOWED`, as a gap (a period of missed lines) that lasts until now.
+    /// The Ingestor's status shows a gap for only ten minutes after its end.
     pub(super) fn extend_overflow_gap(&mut self, now: Now) {
-        // The last gap, whatever its cause, is replaced only after it has been shown for a full interval.
+        // A gap ends when it is reported. The last one, whatever its cause, stays for a full interval.
         let reported_at = self.progress.gap.map_or(0, |gap| gap.until.0);
         if let Some(since) = self.overflow_since
             && now.wall.0.saturating_sub(reported_at) >= REPORT_OVERFLOW_EVERY

@@ -11,7 +11,6 @@ use super::{
 };
 use crate::{Missed, Now, backoff};
 
-/// Shortest and longest wait before a log is read again.
 type BackoffBounds = (Duration, Duration);
 
 impl Tail {
@@ -24,18 +23,18 @@ impl Tail {
 }
 
 impl Tails {
-    /// Returns the request for the next container log that is due, and marks that log as being read. Records a gap if
-    /// an earlier run of the container wasn't read to its end.
+    /// Returns the request for the next container log that is due, and marks that log as being read. Each run (start)
+    /// of a container has its own log, numbered by the restart count. An unfinished earlier run is reported as missed.
     pub fn next_log(&mut self, now: Now) -> Option<LogRequest> {
         let is_scan_due = self.scan_at.is_some_and(|at| at <= now.instant);
         if !(self.needs_scan || is_scan_due) {
             return None;
         }
         let is_reading = |tail: &Tail| tail.open_log().is_some();
-        // After a denial, a single log is opened first, to see whether the right is there again.
+        // After a 403, only one log is opened, to test whether the RBAC permission is back.
         let is_probing = self.is_denied && self.tails.values().any(is_reading);
         if is_probing {
-            // The result of that request triggers the next scan.
+            // The result of that request triggers the next search for due logs.
             (self.needs_scan, self.scan_at) = (false, None);
             return None;
         }
@@ -46,7 +45,7 @@ impl Tails {
         let since_nanos = self.progress.since.0.saturating_mul(1_000_000);
         let tail = self.tails.get_mut(&container)?;
         let gap_start = tail.gap_start(restarts.saturating_sub(1), self.progress.since);
-        let gap_start = tail.has_unread_run_before(restarts).then_some(gap_start);
+        let lost_since = tail.has_unread_run_before(restarts).then_some(gap_start);
         let skip_until = tail.last_read.filter(|last| last.restarts == restarts);
         let skip_until = skip_until.map(|last| last.mark);
         let from_nanos = skip_until.map_or(since_nanos, |mark| mark.nanos);
@@ -68,13 +67,14 @@ impl Tails {
             since: from_nanos.div_euclid(1_000_000_000),
             container,
         };
-        if let Some(since) = gap_start {
+        if let Some(since) = lost_since {
             self.record_gap(now, Missed::Lines, since);
         }
         Some(log)
     }
 
-    /// Schedules the next scan for due logs at the earliest end of a backoff, and notes whether a log keeps failing.
+    /// Schedules the next search for due logs: when the first backoff of a container with an unread log ends. Also
+    /// updates `is_failing`, which says whether any log has failed repeatedly.
     fn schedule_wakeup(&mut self) {
         let followed = self.tails.values().filter(|tail| tail.is_followed);
         self.is_failing = followed
@@ -87,7 +87,7 @@ impl Tails {
         (self.needs_scan, self.scan_at) = (false, retry_times.min());
     }
 
-    /// Records that a log was opened, which shows that the right to read logs is there.
+    /// Records that a log was opened, which shows that the RBAC permission is granted.
     pub fn on_log_opened(&mut self, container: &Container) {
         self.needs_scan |= self.is_denied;
         self.is_denied = false;
@@ -107,6 +107,7 @@ impl Tails {
         if let Some(tail) = self.tails.get_mut(container)
             && let Step::Reading(log) = &mut tail.step
         {
+            // A line without a timestamp is an error text of the API server.
             log.ends_with_error = parsed.is_none();
         }
         let Some((nanos, text)) = parsed else {
@@ -120,6 +121,7 @@ impl Tails {
         let Step::Reading(log) = &mut tail.step else {
             return;
         };
+        // A line's position is its timestamp, and its `number` among the lines with that timestamp.
         let same_time = log.last_received.filter(|last| last.nanos == nanos);
         let number = same_time.map_or(0, |last| last.number.saturating_add(1));
         let mark = Mark { nanos, number };
@@ -158,8 +160,9 @@ impl Tails {
         }
     }
 
-    /// Corrects the restart count of an open log if a line's timestamp shows that it is the log of the current run.
-    /// A Pod's status lags behind a restart, so the new run's log may have been opened under the old count.
+    /// Corrects an open log's run number (restart count) if a line's timestamp is in the container's current run. A
+    /// Pod's status lags behind a restart, so the new run's log may have been opened under the old number. Also buffers
+    /// the lines held as possible repeats, and reports missed lines if the old run wasn't read to its end.
     fn correct_restart_count(&mut self, now: Now, container: &Container, nanos: i64) {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
@@ -198,6 +201,7 @@ impl Tails {
         self.record_gap(now, Missed::Lines, since);
     }
 
+    /// Buffers a new log line for the journal. A truncated one is buffered too, and its rest is reported as missed.
     fn buffer_line(&mut self, now: Now, line: Line) {
         if let Some(tail) = self.tails.get_mut(&line.container) {
             tail.last_read = Some(line.cursor());
@@ -210,8 +214,9 @@ impl Tails {
         self.buffer.push(line);
     }
 
-    /// Handles the end of a log stream. A followed log is reopened after a backoff. Any other log is read again until
-    /// a read brings no new line, which completes that run of the container.
+    /// Handles the end of a log stream of one run (start) of a container. A followed log is reopened after a backoff.
+    /// Any other is read again until a read brings no new line. `skip_until` is the last line read before the log was
+    /// reopened: if it is still set, the log didn't have it. `LogError::Nothing` means that the log is missing.
     pub fn on_log_ended(&mut self, now: Now, container: &Container, jitter: f64) {
         self.needs_scan = true;
         let Some(tail) = self.tails.get_mut(container) else {
@@ -253,7 +258,8 @@ impl Tails {
         self.drop_if_deleted(now, container);
     }
 
-    /// Handles a container's log that can't be read. `jitter` is random, from 0 to 1.
+    /// Handles a failed read of the log of one run (start) of a container. `Quiet`: the log has no lines yet.
+    /// `Nothing`: the API server has no such log. `Lost`: a transient failure. `jitter` is random, from 0 to 1.
     pub fn on_log_failed(&mut self, now: Now, container: &Container, why: LogError, jitter: f64) {
         self.needs_scan = true;
         let Some(tail) = self.tails.get_mut(container) else {
@@ -300,13 +306,14 @@ impl Tails {
     }
 
     /// Returns the names of a Pod and a container whose log the caller should request as an RBAC check, since open
-    /// streams outlive a revoked right. `None`: no check is due. The same timer renews the gap for too many containers.
+    /// streams outlive a revoked permission. `None`: no check is due.
     pub fn container_to_probe(&mut self, now: Now) -> Option<(Box<str>, Box<str>)> {
         let probed_at = *self.probed_at.get_or_insert(now.instant);
         if now.instant.saturating_duration_since(probed_at) < PROBE_EVERY {
             return None;
         }
         self.probed_at = Some(now.instant);
+        // This timer also repeats the warning in the status that there are more containers than can be followed.
         self.extend_overflow_gap(now);
         let is_followed = |tail: &Tail| tail.open_log().is_some_and(|log| log.follows);
         let (container, tail) = self.tails.iter().find(|(_, tail)| is_followed(tail))?;

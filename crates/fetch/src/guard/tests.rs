@@ -1,4 +1,4 @@
-//! Tests the HTTP client `Guard` against a TLS server on the loopback interface.
+//! Tests the HTTP client `SsrfGuard` against a TLS server on the loopback interface.
 
 use std::{
     io::Write as _,

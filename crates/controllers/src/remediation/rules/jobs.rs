@@ -1,5 +1,4 @@
-//! Starts a Job for each Observation that a rule with the action `run` matches. The Job's name follows from the
-//! Observation, so that another core that sees the same Observations starts none twice.
+//! Starts a Job for each Observation that a `run` rule matches. Its name is deterministic, so no core starts it twice.
 
 use std::time::Duration;
 
@@ -29,8 +28,8 @@ const RECOUNT_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration:
 const LIMIT_REACHED: &str = "LimitReached";
 
 impl RuleLoop {
-    /// Retries until the Job for an Observation has started, or the Observation is a day old and counts as passed
-    /// over. Meanwhile the rule's status says what blocks the Job.
+    /// Retries until the Job for an Observation has started (counted in `made`), or the Observation is a day old
+    /// (counted in `passed_over`). Meanwhile the rule's status says what blocks the Job.
     pub(super) async fn start_job_when_possible(
         &mut self,
         observation: &Observation,
@@ -38,7 +37,7 @@ impl RuleLoop {
         run: &RunJob,
     ) {
         let observed_at = created_at(&observation.metadata);
-        let mut recount_delay = RECOUNT_BACKOFF.0;
+        let (mut recount_delay, max_delay) = RECOUNT_BACKOFF;
         while observed_at.plus(MAX_AGE) >= self.context.now().wall {
             let (condition, wait) = match self.try_start_job(observation, cron_job, run).await {
                 Ok(true) => {
@@ -47,6 +46,7 @@ impl RuleLoop {
                     return;
                 }
                 Ok(false) => {
+                    // This core may not write at the moment.
                     tokio::time::sleep(POLL_EVERY).await;
                     continue;
                 }
@@ -57,7 +57,7 @@ impl RuleLoop {
                 }
                 Err(StepError::Blocked(refusal)) if refusal.reason == LIMIT_REACHED => {
                     let wait = recount_delay;
-                    recount_delay = (recount_delay * 2).min(RECOUNT_BACKOFF.1);
+                    recount_delay = (recount_delay * 2).min(max_delay);
                     (ConditionState::ok(LIMIT_REACHED, refusal.message), wait)
                 }
                 Err(StepError::Blocked(refusal)) => {
@@ -77,7 +77,8 @@ impl RuleLoop {
         self.status.passed_over += 1;
     }
 
-    /// Starts the Job for an Observation. Returns false if this core may not write at the moment.
+    /// Creates the Job for an Observation from the `CronJob`'s template, unless `run.at_once` Jobs are unfinished.
+    /// Returns false if this core doesn't own the namespace (`status_owner`), or may not write at the moment.
     async fn try_start_job(
         &mut self,
         observation: &Observation,
@@ -143,13 +144,12 @@ impl RuleLoop {
     }
 }
 
-/// Returns whether the API server has refused to create an object because there is one of its name. A quota that
-/// has just changed answers with 409, too.
+/// Returns whether a create failed because the name is taken. The code 409 alone may also come from a changed quota.
 fn is_already_exists(failure: &Failure) -> bool {
     matches!(&failure.cause, Cause::Refused { reason, .. } if reason == "AlreadyExists")
 }
 
-/// Classifies a failed API call for a Job. A missing right blocks it, with the RBAC YAML that grants the right.
+/// Classifies a failed API call for a Job. A missing RBAC permission blocks it, with the YAML that grants it.
 fn classify_job_failure(failure: Failure, namespace: &str) -> StepError {
     let (verb, object) = (failure.verb, &failure.object);
     let grant = || {
