@@ -99,7 +99,7 @@ impl GatewayChoice {
         Ok(other)
     }
 
-    /// Converts the error of an append (`NotTaken`) into the source's error. A closing or outdated gateway is avoided
+    /// Converts the error of an append into the source's error. A closing or outdated gateway is avoided
     /// for a while. `NoSpec` means that the gateway hasn't loaded the Ingestor's mapping yet.
     pub(crate) fn on_rejection(
         &mut self,

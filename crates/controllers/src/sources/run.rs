@@ -244,7 +244,7 @@ impl Source {
         is_waiting.then(|| self.context.clock.instant() + GATEWAY_RETRY)
     }
 
-    /// Acknowledges the batch that a journal has stored, or handles the journal's refusal (`NotTaken`).
+    /// Acknowledges the batch that a journal has stored, or handles the journal's refusal.
     fn on_append_result(&mut self, log: LogId, result: Result<BatchCounts, NotTaken>) {
         let now = self.context.now();
         match result {
