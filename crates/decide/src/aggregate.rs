@@ -1,27 +1,24 @@
 //! Adds items of events to an aggregated Observation, which counts them. This code does no I/O.
 //!
-//! `count`, `firstSeen`, `lastSeen` and `applied` are written together by compare-and-swap. What
-//! `applied` covers is in the count already, whichever core put it there, so an item is counted once
-//! through crashes and hand-overs. It covers by position: items of one log and one name are added
-//! in order, and none is skipped before its record has its end in the journal.
+//! `count`, `firstSeen`, `lastSeen` and `applied` are written together by compare-and-swap. What `applied` covers is
+//! counted already, so an item counts once through crashes and hand-overs. It covers by position: items of one journal
+//! and one name are added in order, and none is skipped before its outcome is committed.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use api::{ObservationSpec, observation::Applied};
 use base::RecordId;
 
-/// Identifies one item of an event, by the event's position in a journal and the part's index. The Ingestor's
-/// `explode` expression may split an event into several parts; otherwise it has one, with the index 0.
+/// Identifies an item: an event, or one of the parts into which the Ingestor's `explode` has split it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ItemId {
     pub record: RecordId,
-    /// The item's index among the items of its event, if the event was split.
+    /// Index of the item in its event; 0 if the event wasn't split.
     pub index: u32,
 }
 
 impl std::fmt::Display for ItemId {
-    /// Writes the id of an event's part as `log/position/index`: the journal, the event's position in it, and the
-    /// index of the part. The annotation `zen.io/record` has this form.
+    /// Writes the id as `journal/position/index`, the form of the annotation `zen.io/record`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}/{}", self.record, self.index)
     }
@@ -35,8 +32,8 @@ impl ItemId {
     }
 }
 
-/// Returns whether an aggregated Observation has already counted `item`, one part of an event. `applied` is the
-/// Observation's list with the last part that it has counted from each journal.
+/// Returns whether an aggregated Observation has already counted `item`. `last_counted` is its `spec.applied`: for each
+/// journal, the position and index of the last item that it has counted.
 #[must_use]
 pub fn covers(applied: &[Applied], item: ItemId) -> bool {
     let log = item.record.log.to_string();
@@ -46,8 +43,9 @@ pub fn covers(applied: &[Applied], item: ItemId) -> bool {
         .any(|entry| (entry.position, entry.index) >= item.position_and_index())
 }
 
-/// Returns whether a later item of the same split event created the Observation. Items are written in order, so `item`
-/// was refused before and isn't counted, whatever [`covers`] says. `created_by` is `log/position/index`.
+/// Returns whether `item` comes before the item that created an aggregated Observation, within the same split event:
+/// `j/7/0` precedes `j/7/2` (journal/position/index). Items are written in order, so the API server has refused `item`.
+/// The Observation doesn't count it, although [`covers`] says so.
 #[must_use]
 pub fn precedes_creator(item: ItemId, created_by: &str) -> bool {
     let Some((record, index)) = created_by.rsplit_once('/') else {
@@ -57,8 +55,8 @@ pub fn precedes_creator(item: ItemId, created_by: &str) -> bool {
     record == item.record.to_string() && index.is_some_and(|index| index > item.index)
 }
 
-/// Adds `items` to `base`, the spec of an aggregated Observation: to its count, first and last time, and `applied`.
-/// Each item comes with the spec that it would have alone. None of them may be counted already.
+/// Merges `items` into an aggregated Observation's spec. Raises `count`, widens `firstSeen` and `lastSeen`, and
+/// advances `applied` (the last counted item of each journal). No item may have been counted before.
 #[must_use]
 pub fn add<'a>(
     mut base: ObservationSpec,
@@ -167,8 +165,7 @@ mod tests {
     }
 
     proptest! {
-        /// An Observation that counts several events has the same count and times however the events are divided
-        /// into writes, and however often a write is repeated.
+        /// An aggregate's count and times don't depend on how events are batched, or on repeated writes.
         #[test]
         fn sum_is_independent_of_batches_and_repeats(
             steps in prop::collection::vec((0_u64..3, 0_u32..3, 0_u32..60), 1..40),

@@ -1,8 +1,6 @@
 //! Reads the body of an event by its media type: JSON becomes a value, a form a map, anything else a text.
 //!
-//! The gateway asks [`check`] before it accepts an event, and the engine reads the same bytes with
-//! [`parse`] when it decides. Both come to the same verdict, because they walk the text in the same
-//! code.
+//! The gateway calls [`check`] before it accepts an event, and the engine later [`parse`]. They share code, and agree.
 
 use std::{borrow::Cow, sync::Arc};
 
@@ -13,9 +11,8 @@ use super::media;
 /// Maximum depth of nested arrays and objects in a JSON body, the same as in CEL expressions.
 pub const DEPTH: usize = cel::DEPTH;
 
-/// Maximum number of JSON values in one body. It bounds the memory that a small text can ask for: an empty array
-/// has three bytes of text and takes some 64 of memory. GitHub's largest body, 25 MiB, has some half a million
-/// values.
+/// Maximum number of JSON values in one body. It bounds the memory for a small text: an empty array has three bytes of
+/// text and takes some 64. GitHub's largest body, 25 MiB, has some half a million values.
 pub const VALUES: usize = 1_000_000;
 
 /// Maximum number of fields in a form or query. Browsers and providers send some dozens.
@@ -58,8 +55,8 @@ fn body_format(content_type: &str) -> BodyFormat {
     }
 }
 
-/// Reads an event's body as a value for CEL expressions. A text in an unknown encoding is read with replacement
-/// characters: no media type but JSON promises UTF-8, and the raw bytes stay in the journal.
+/// Parses an event's body into a CEL value, by its media type. JSON may have up to [`DEPTH`] levels and [`VALUES`]
+/// values. A form becomes a map. A text in an unknown encoding gets replacement characters: only JSON promises UTF-8.
 ///
 /// # Errors
 /// The body is no JSON although its type says so, or a form with too many fields.
@@ -105,21 +102,22 @@ fn json_text<'b>(content_type: &str, body: &'b [u8]) -> Result<Cow<'b, str>, Bod
     media::decode_text(content_type, body).map_err(|valid_up_to| BodyError::NotUtf8 { valid_up_to })
 }
 
-/// Returns the text of the field `payload` if the body is a URL-encoded form without other fields. GitHub, Gitea
-/// and Slack wrap their JSON events in this way.
+/// Unwraps a URL-encoded form whose only field is `payload`, and returns that field's text; `None` for any other body.
+/// GitHub, Gitea and Slack send their JSON events in such a form.
 #[must_use]
 pub fn wrapped(content_type: &str, body: &[u8]) -> Option<String> {
     let is_wrapped =
         body_format(content_type) == BodyFormat::Urlencoded && body.starts_with(b"payload=");
-    let mut pairs = pairs(std::str::from_utf8(body).ok().filter(|_| is_wrapped)?)?;
-    (pairs.len() == 1)
-        .then(|| pairs.pop())?
-        .map(|(_, text)| text)
+    if !is_wrapped {
+        return None;
+    }
+    let mut fields = pairs(std::str::from_utf8(body).ok()?)?;
+    let (_, payload) = fields.pop()?;
+    fields.is_empty().then_some(payload)
 }
 
-/// Returns the JSON object that a URL-encoded form has in `payload`, its only field; `None` for any other form. So
-/// the same CEL expressions work whether a sender chooses JSON or such a form. The original text stays in the
-/// object as `payload`.
+/// Parses the JSON object in a form whose only field is `payload`; `None` for any other form. So the same CEL
+/// expressions work for JSON and for such a form. The original text stays in the object as `payload`.
 fn payload_object(pairs: &[(String, String)]) -> Option<Value> {
     let [(name, text)] = pairs else { return None };
     if name != "payload" {
@@ -137,7 +135,7 @@ fn payload_object(pairs: &[(String, String)]) -> Option<Value> {
     ))
 }
 
-/// Decodes the names and values of a form or query. Returns `None` if there are more than [`FIELDS`].
+/// Parses a URL-encoded form or query into (name, value) pairs; `None` if it has more than the limit, [`FIELDS`].
 #[must_use]
 pub fn pairs(encoded: &str) -> Option<Vec<(String, String)>> {
     let mut pairs = Vec::new();
@@ -151,8 +149,7 @@ pub fn pairs(encoded: &str) -> Option<Vec<(String, String)>> {
     Some(pairs)
 }
 
-/// Decodes a name or value of a URL-encoded form: `+` is a space, and `%41` a byte. Invalid escapes stay as they
-/// are (WHATWG URL).
+/// Decodes a name or value of a form: `+` is a space, and `%41` a byte. Invalid escapes stay (WHATWG URL).
 fn url_decode(encoded: &str) -> String {
     let mut bytes = Vec::with_capacity(encoded.len());
     let mut rest = encoded.as_bytes();
@@ -179,14 +176,13 @@ fn hex_digit(digit: u8) -> Option<u8> {
         .and_then(|digit| u8::try_from(digit).ok())
 }
 
-/// Returns a map for CEL expressions from each name of a header or field to its values in order, joined by ", " as
-/// HTTP joins header lines.
+/// Builds a CEL map of headers or form fields. Values of the same name are joined by ", ", as in HTTP.
 #[must_use]
 pub fn joined<N: AsRef<str>, V: AsRef<str>>(pairs: &[(N, V)]) -> Value {
     grouped(pairs, |values| Value::text(&values.join(", ")))
 }
 
-/// Returns a map for CEL expressions from each name of a header or field to the list of its values.
+/// Builds a CEL multimap of headers or form fields: `a=1&a=2` becomes `{"a": ["1", "2"]}`.
 #[must_use]
 pub fn listed<N: AsRef<str>, V: AsRef<str>>(pairs: &[(N, V)]) -> Value {
     grouped(pairs, |values| {

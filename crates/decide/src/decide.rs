@@ -17,9 +17,8 @@ use super::{
 };
 use cel::{Budget, Inputs, Scope, Value, Variable};
 
-/// Maximum length of an event's id in the annotation `zen.io/event-id`; the rest is cut off. Some senders choose
-/// the id themselves, with at most 255 characters, and others are providers with ids of any length. The label
-/// `zen.io/event` covers the whole id.
+/// Maximum length of the annotation `zen.io/event-id`; the rest is cut off. Ids that senders choose have at most 255
+/// characters, and those of providers any length. The label `zen.io/event` covers the whole id.
 const MAX_EVENT_ID_CHARS: usize = 512;
 
 #[derive(Debug)]
@@ -34,6 +33,8 @@ pub(super) struct Compiled {
 }
 
 impl Compiled {
+    /// Compiles an Ingestor's `explode` (which splits events), `normalize`, filters and `dedup`, and collects all
+    /// errors. A `Scope` is a set of CEL variables.
     pub(super) fn new(spec: DecisionSpec) -> Result<Self, Vec<CompileError>> {
         let mut errors = Vec::new();
         let scope = match spec.explode {
@@ -93,8 +94,8 @@ impl Compiled {
         }
     }
 
-    /// Builds the CEL variables of a request, such as `body`, but only those that an expression uses. An unreadable
-    /// body gives a dead letter for the whole event.
+    /// Builds those CEL variables of a request that an expression uses. An unreadable body gives a dead letter with the
+    /// item index [`WHOLE`], which stands for the whole event.
     fn inputs(&self, event: &Event) -> Result<Inputs, Letter> {
         let mut inputs = Inputs::default();
         let mut set = |variable, make: &dyn Fn() -> Value| {
@@ -132,8 +133,8 @@ impl Compiled {
         Ok(inputs)
     }
 
-    /// Splits an event into items by `explode`, if there is one, and decides on each item of the current batch. Items
-    /// beyond the batch become one dead letter, whose replay continues with them.
+    /// Splits an event into items by `explode`, and decides on each. At most `EXPLODED_ITEMS` (a batch) are processed
+    /// at once: the rest become one dead letter, whose replay continues with them. `Err` replaces all items.
     fn decide_items(
         &self,
         mut inputs: Inputs,
@@ -171,6 +172,7 @@ impl Compiled {
             };
             verdicts.push(self.decide_item(record, index, &mut evaluation));
         }
+        // A replay of a single item leaves the later items alone.
         if batch_size > 1 && indices.end < count {
             let message = format!(
                 "`explode` gave {count} items, and {most} of one event are processed together: those \
@@ -198,8 +200,7 @@ impl Compiled {
         if self.used_variables.has(Variable::Event) {
             evaluation.inputs.set(Variable::Event, draft.value());
         }
-        // Filters come first: an item that is dropped never becomes a dead letter, whatever it
-        // lacks.
+        // Filters come first, so that a dropped item never becomes a dead letter for a missing field.
         if let Some(filter) = filter::dropped_by(&self.filters, evaluation) {
             return Verdict::Filtered { filter };
         }
@@ -253,6 +254,7 @@ impl Compiled {
         labels
     }
 
+    /// Builds the annotations of an item's Observation. `HOPS` counts the Destinations that the event has passed.
     fn annotations(
         &self,
         record: &Record,
@@ -298,9 +300,9 @@ impl Compiled {
     }
 }
 
-/// Returns which of an event's `count` items to process now. A new event, or a replay of a whole one, gets the first
-/// batch of `limits::EXPLODED_ITEMS`. A replayed dead letter at the start of a later batch gets that batch. Any other
-/// replayed dead letter gets only its own item.
+/// Returns which of an event's `count` items to process now, or a dead letter if the replayed item is gone. A new
+/// event, or a replay of a [`WHOLE`] event, gets the first batch. A dead letter at the first index of a later batch
+/// stands for that batch (see `TooManyItems`). Any other dead letter stands for its own item.
 fn indices_to_process(origin: &Origin, count: u32) -> Result<Range<u32>, Letter> {
     let max_batch = u32::try_from(limits::EXPLODED_ITEMS).unwrap_or(u32::MAX);
     let index = match origin {
@@ -321,6 +323,7 @@ fn indices_to_process(origin: &Origin, count: u32) -> Result<Range<u32>, Letter>
     Ok(index..count.min(index.saturating_add(batch_size)))
 }
 
+/// Builds the dead letter for one item of an event, or with the index [`WHOLE`] for all of the event.
 fn dead_letter(index: u32, reason: &str, message: String) -> Letter {
     Letter {
         index,
@@ -329,8 +332,7 @@ fn dead_letter(index: u32, reason: &str, message: String) -> Letter {
     }
 }
 
-/// Checks limits of a decision spec that the API server checks, too. The journal may hold older specs, which the
-/// API server accepted before it had these limits, and one of them could make every event expensive.
+/// Checks the size limits again, since the journal may hold specs from before the API server enforced them.
 fn check_bounds(spec: &DecisionSpec, errors: &mut Vec<CompileError>) {
     let mut check_count = |field: &str, count: usize, limit: usize| {
         if count > limit {

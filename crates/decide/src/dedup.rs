@@ -19,8 +19,7 @@ use super::{
 };
 use cel::{Budget, Fault, Key, Program, Scope, Value, Variable, exact_i64};
 
-/// Names of the Observation's fields that an Ingestor may list in `dedup.fields`. Events whose Observations have
-/// the same values in the listed fields count as duplicates. `details.<name>` is allowed, too.
+/// Fields of the Observation that `dedup.fields` may list for the fingerprint. `details.<name>` is allowed, too.
 const FIELDS: [&str; 11] = [
     "source",
     "category",
@@ -35,15 +34,12 @@ const FIELDS: [&str; 11] = [
     "details",
 ];
 
-/// The field `dedup` of an Ingestor's spec, with compiled CEL expressions: the rules by which events count as
-/// duplicates.
+/// The compiled `dedup` of an Ingestor: the rule by which events count as duplicates.
 #[derive(Clone, Debug)]
 pub(super) enum Compiled {
-    /// Strategy `event`: an event is a duplicate of an earlier one with the same id. If the events were split into
-    /// parts, each part is a duplicate of the earlier event's part with the same index.
+    /// Strategy `event`: items with the same event id and the same index are duplicates.
     Event,
-    /// Strategies `fingerprint` and `aggregate`: two events, or parts of split events, are duplicates if they have
-    /// the same fingerprint (a hash of chosen values) and were accepted in the same time window.
+    /// Strategies `fingerprint` and `aggregate`: items with the same hash of `fields` in one window are duplicates.
     Window {
         fields: Vec<FingerprintField>,
         millis: i64,
@@ -69,7 +65,7 @@ enum Source {
 /// A time window in which events with equal fingerprints are duplicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Window {
-    /// Number of the time window, counted from 1970.
+    /// Number of the window, counted from 1970.
     pub number: i64,
     /// End of the time window: the first millisecond of the next one.
     pub end: Millis,
@@ -98,6 +94,7 @@ impl Window {
 }
 
 impl Compiled {
+    /// Compiles an Ingestor's `dedup`. Mistakes are pushed to `errors`, and the result then has placeholder values.
     pub(super) fn new(dedup: &Dedup, scope: Scope, errors: &mut Vec<CompileError>) -> Self {
         if dedup.strategy == Strategy::Event {
             return Self::Event;
@@ -143,7 +140,7 @@ impl Compiled {
         }
     }
 
-    /// Returns the variables that the fingerprint's CEL expressions use.
+    /// Returns the set of CEL variables that the fingerprint needs. The variable `event` has the Observation's fields.
     pub(super) fn uses(&self) -> Scope {
         match self {
             Self::Event => Scope::default(),
@@ -157,11 +154,11 @@ impl Compiled {
         }
     }
 
-    /// Returns the name of the Observation for an event, and what to do if that Observation exists already. If the
-    /// event was split, this is about the part with this `index`.
+    /// Derives the Observation's name for one item of an event, from the event's id or from its fingerprint and time
+    /// window. Also returns what to do if an Observation of that name exists already.
     ///
     /// # Errors
-    /// The event's CEL expressions have used up the units of work for one event.
+    /// The event's CEL cost budget is used up.
     pub(super) fn identify(
         &self,
         ingestor: &Identity,

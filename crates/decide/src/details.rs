@@ -3,16 +3,14 @@
 use serde_json::{Map, Value as Json, json};
 use sha2::{Digest as _, Sha256};
 
-/// Name of the entry that is added to an Observation's `details` if they are truncated. It has the size and hash of
-/// the whole.
+/// Name of the entry that marks truncated `details`. It has the size and hash of the whole.
 pub(super) const MARKER: &str = "zenTruncated";
 
 /// Bytes that are reserved for the entry that an Observation gets if its `details` were too large. The entry has
 /// the hash and size of all details, and the names of up to sixteen that were left out, with 63 characters each.
 const MARKER_BYTES: usize = 2_048;
 
-/// Maximum number of names in the entry that an Observation gets if its `details` were too large. The entry names
-/// those that were left out.
+/// Maximum number of omitted names that this entry lists.
 const MARKER_NAMES: usize = 16;
 
 /// Returns the `details` of an Observation as they are stored. If they have more than `max_bytes` bytes as JSON, only

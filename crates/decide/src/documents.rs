@@ -11,7 +11,7 @@ use serde_saphyr::{Location, Spanned};
 
 use crate::vocabulary;
 
-/// Maximum depth of nesting in a YAML file, since [`split`] recurses into each level. A deeper text is refused.
+/// Maximum depth of nesting in a YAML file, since reading recurses into each level. A deeper text is refused.
 const MAX_DEPTH: usize = 64;
 
 /// Text of a file that is to be validated.
@@ -26,11 +26,9 @@ pub struct Input {
 /// One Kubernetes object in a file, with the line numbers of its fields.
 #[derive(Clone, Debug)]
 pub struct Document {
-    /// Name of the YAML or JSON file that the object was read from.
     pub file: String,
     /// Number of the object in its file, from 1.
     pub number: usize,
-    /// The Kubernetes object, as JSON.
     pub object: Value,
     lines: Lines,
 }
@@ -39,7 +37,6 @@ pub struct Document {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{file}: {message}")]
 pub struct Unreadable {
-    /// Name of the file.
     pub file: String,
     /// The error, with its position.
     pub message: String,
@@ -49,8 +46,7 @@ pub struct Unreadable {
 #[derive(Clone, Debug, Default)]
 struct Lines {
     line: Option<u64>,
-    /// The field's name as kubectl reads it, if that differs from what the file says. For example, kubectl reads
-    /// `on` as `true` if it has no quotes.
+    /// The field's name as kubectl reads it, if that differs: an unquoted `on` becomes `true`.
     kubectl_name: Option<String>,
     /// True if the value has a `?`, and stands within `{ }` or `[ ]` without quotes.
     needs_quotes: bool,
@@ -66,15 +62,13 @@ enum ChildLines {
 }
 
 impl Document {
-    /// Returns the line of the field at `path`, such as `spec.filters[1].name`. If the field is missing, this is
-    /// the line of the nearest field around it.
+    /// Returns the line of the field at `path`, such as `spec.filters[1].name`, or else of its nearest ancestor.
     #[must_use]
     pub fn line(&self, path: &str) -> Option<u64> {
         self.lines.line_of(path)
     }
 
-    /// Returns the paths of fields whose names kubectl reads as something else because they have no quotes, each
-    /// with the name that kubectl reads.
+    /// Returns the paths of unquoted field names that kubectl reads differently, each with the name that it reads.
     #[must_use]
     pub fn renamed(&self) -> Vec<(String, &str)> {
         let fields = self.lines.descendants("").into_iter();
@@ -83,8 +77,7 @@ impl Document {
         renamed.collect()
     }
 
-    /// Returns the paths of values that kubectl can't parse without quotes. In YAML 1.1, a `?` ends such a value
-    /// within `{ }` or `[ ]`.
+    /// Returns the paths of values that kubectl can't parse unquoted: in YAML 1.1, `?` ends them in `{ }` or `[ ]`.
     #[must_use]
     pub fn needing_quotes(&self) -> Vec<String> {
         let mut fields = self.lines.descendants("");
@@ -140,8 +133,7 @@ fn looks_like_json(text: &str) -> bool {
     text.trim_start().starts_with('{')
 }
 
-/// Reads Kubernetes objects from JSON. A YAML reader would give escapes other meanings. The fields get no line
-/// numbers.
+/// Reads JSON documents, without line numbers. A YAML reader would give escapes other meanings.
 fn read_json(text: &str) -> Result<Vec<(Value, Lines)>, String> {
     serde_json::Deserializer::from_str(text)
         .into_iter::<Value>()
@@ -150,13 +142,15 @@ fn read_json(text: &str) -> Result<Vec<(Value, Lines)>, String> {
         .map_err(|error| error.to_string())
 }
 
+/// Parses each YAML document of `text` into JSON, with the line numbers of its fields.
 fn read_yaml(text: &str) -> Result<Vec<(Value, Lines)>, String> {
     let nodes: Vec<Spanned<Node>> =
         serde_saphyr::from_multiple(text).map_err(|error| error.to_string())?;
     nodes
         .into_iter()
         .map(|node| {
-            to_json_and_lines(node, text, MAX_DEPTH, false)
+            let in_flow_style = false;
+            to_json_and_lines(node, text, MAX_DEPTH, in_flow_style)
                 .ok_or_else(|| "nested too deep".to_owned())
         })
         .collect()
@@ -189,6 +183,7 @@ fn list_items(object: Value, lines: Lines) -> Vec<(Value, Lines)> {
 }
 
 impl Lines {
+    /// Returns the subtree for the field `name`, if this node is a YAML mapping.
     fn field(&self, name: &str) -> Option<&Self> {
         match &self.children {
             ChildLines::Fields(fields) => fields
@@ -199,6 +194,7 @@ impl Lines {
         }
     }
 
+    /// Returns the subtree for the entry at `index`, if this node is a YAML list.
     fn item(&self, index: usize) -> Option<&Self> {
         match &self.children {
             ChildLines::Items(items) => items.get(index),
@@ -206,7 +202,7 @@ impl Lines {
         }
     }
 
-    /// Returns all fields and list entries below this one, with their paths.
+    /// Returns all nodes below this YAML node, which is at `path`, each with its own path such as `spec.filters[1]`.
     fn descendants(&self, path: &str) -> Vec<(String, &Self)> {
         let children: Vec<(String, &Self)> = match &self.children {
             ChildLines::Nothing => Vec::new(),
@@ -288,9 +284,8 @@ fn is_plain(at: Location, text: &str) -> bool {
     text_at(at, text).is_some_and(|rest| !rest.starts_with(['"', '\'', '|', '>']))
 }
 
-/// Returns the name that kubectl makes of a field name without quotes in a YAML file; `None`: it leaves the name as
-/// it is. Kubectl reads YAML 1.1, where some names are booleans or numbers: `on` becomes `true`, and `0x10` becomes
-/// `16`.
+/// Returns the name that kubectl makes of an unquoted field name; `None` if it is unchanged. Kubectl reads YAML 1.1,
+/// where some names are booleans or numbers: `on` becomes `true`, and `0x10` becomes `16`.
 fn kubectl_name(name: &str) -> Option<String> {
     let digits = name.replace('_', "");
     let is_number = name.starts_with(|c: char| c.is_ascii_digit() || "+-.".contains(c))

@@ -17,8 +17,7 @@ pub(super) struct Compiled {
     program: Program,
 }
 
-/// Reason why an event could not be split into items: the expression `explode` failed, or returned no list. Retries
-/// are useless.
+/// Error for an event on which `explode` failed, or returned no list. Retries are useless.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`explode` is `{expression}`, which must give a list on this event: {why}")]
 pub(super) struct ExplodeError {
@@ -27,6 +26,7 @@ pub(super) struct ExplodeError {
 }
 
 impl Compiled {
+    /// Compiles the CEL expression that splits an event into items. On failure, pushes to `errors` and returns `None`.
     pub(super) fn new(text: &str, errors: &mut Vec<CompileError>) -> Option<Self> {
         let program = Program::compile(text, Scope::REQUEST);
         Some(Self {
@@ -35,14 +35,11 @@ impl Compiled {
         })
     }
 
-    /// Returns the variables that the Ingestor's expression `explode` uses, which splits an event into several
-    /// parts.
     pub(super) fn uses(&self) -> Scope {
         self.program.uses()
     }
 
-    /// Returns the items into which the expression `explode` splits an event, in order. Null and an absent optional
-    /// value count as an empty list.
+    /// Splits an event into items by the expression `explode`. Null and an absent optional count as an empty list.
     pub(super) fn items(
         &self,
         inputs: &Inputs,

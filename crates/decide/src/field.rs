@@ -1,5 +1,4 @@
-//! Evaluates one field of an Ingestor's `normalize`: a constant, or a CEL expression with its replacements and
-//! default.
+//! Evaluates one field of `normalize`: a constant, or a CEL expression with its replacements and default.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -11,8 +10,7 @@ use super::{
 };
 use cel::{Budget, Inputs, Program, Scope, Value, Variable};
 
-/// Maximum length of an expression's error message in bytes, which is a line or two on a screen. The expression
-/// itself is in the Ingestor's spec.
+/// Maximum length of an expression's error message in bytes: a line or two on a screen.
 const MAX_MESSAGE_BYTES: usize = 512;
 
 #[derive(Clone, Debug)]
@@ -43,8 +41,7 @@ pub(super) fn accept_any(_: &str) -> Result<(), String> {
 }
 
 impl Field {
-    /// Compiles the rule for one field of the Observation: a constant or a CEL expression, which stands at `path`
-    /// below the Ingestor's `spec`. Constants must pass `check`.
+    /// Compiles the constant or CEL expression at `path` in the Ingestor's `spec`. Constants must pass `check`.
     pub(super) fn new(
         path: &str,
         field: &ingestor::Field,
@@ -96,7 +93,6 @@ impl Field {
         })
     }
 
-    /// Returns the variables that the field's expression uses.
     pub(super) fn uses(&self) -> Scope {
         match &self.source {
             Source::Constant(_) => Scope::default(),
@@ -112,8 +108,7 @@ impl Field {
         }
     }
 
-    /// Returns the field's value for one event, or the replacement that the field's `map` has for it. `None`: the
-    /// value is null or absent, or the expression failed.
+    /// Evaluates the field and applies its `map` of replacements; `None` if the value is null, absent or failed.
     pub(super) fn value(&self, evaluation: &mut Evaluation<'_>) -> Option<Value> {
         match &self.source {
             Source::Constant(text) => Some(Value::String(Arc::clone(text))),
@@ -159,15 +154,13 @@ impl Field {
     }
 }
 
-/// State while an Ingestor's CEL expressions are evaluated for one event, or for one item of a split event: the
-/// variables, the work that is left, and the errors so far.
+/// State of the CEL evaluation for one item: the variables, the remaining cost budget, and the errors so far.
 #[derive(Debug)]
 pub(super) struct Evaluation<'r> {
     pub(super) inputs: &'r mut Inputs,
     pub(super) budget: &'r mut Budget,
     pub(super) errors: &'r mut Vec<ExpressionError>,
-    /// Reasons why the Observation that is being made lacks some fields. If a field has several reasons, the first
-    /// one counts.
+    /// Reasons why the current item's Observation lacks fields. Of several for one field, the first counts.
     pub(super) absent_fields: Vec<ExpressionError>,
     /// Maximum size, in bytes, of the `details` of the Observation that is being made.
     pub(super) max_details_bytes: usize,
@@ -189,8 +182,8 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Records that the expression at `path` below the Ingestor's `spec` has failed. The Observation then lacks the
-    /// field that the expression is for, and a failed filter drops nothing.
+    /// Records that the expression at `path` in the Ingestor's spec has failed. `errors` keeps one error per expression
+    /// for the whole event, for metrics and the status. `absence_reasons` explains the current item's missing fields.
     pub(super) fn record_failure(&mut self, path: &Arc<str>, mut message: String) {
         if message.len() > MAX_MESSAGE_BYTES {
             let mut end = MAX_MESSAGE_BYTES;
@@ -214,8 +207,8 @@ impl Evaluation<'_> {
         self.absent_fields.push(error);
     }
 
-    /// Records that the field at `path` is absent because the event's value for it is one such as `N/A`, which
-    /// means that there is none. This is no error.
+    /// Records that the field at `path` stays absent, because its expression gave a placeholder such as `N/A`. The
+    /// reason only explains a missing required field, and isn't reported as a failed expression.
     fn record_empty(&mut self, path: &Arc<str>, value: &Value) {
         self.absent_fields.push(ExpressionError {
             field: Arc::clone(path),
@@ -226,8 +219,7 @@ impl Evaluation<'_> {
         });
     }
 
-    /// Returns the variable `event` of the CEL expressions: the fields that the Observation has so far. `None`: no
-    /// expression or fingerprint of the Ingestor uses the variable.
+    /// Returns the CEL variable `event` (the Observation's fields so far); `None` if nothing uses that variable.
     pub(super) fn event(&self) -> Option<&Value> {
         self.inputs.get(Variable::Event)
     }

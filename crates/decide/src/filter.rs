@@ -15,6 +15,7 @@ pub(super) struct Compiled {
 }
 
 impl Compiled {
+    /// Compiles the filter at `index` of `spec.filters`. On failure, pushes to `errors` and returns `None`.
     pub(super) fn new(
         index: usize,
         filter: &ingestor::Filter,
@@ -30,15 +31,13 @@ impl Compiled {
         })
     }
 
-    /// Returns the variables that the filter's CEL expression uses.
     pub(super) fn uses(&self) -> Scope {
         self.program.uses()
     }
 }
 
-/// Returns the name of the first filter of the Ingestor that drops the event, or this part of it if the event was
-/// split. Only the result `false` drops it. If a filter fails or returns no bool, the event is kept and the failure
-/// is recorded, so that a mistake in an expression loses no events.
+/// Returns the name of the first filter that drops an item. Only the result `false` drops it. If a filter fails or
+/// returns no bool, the item is kept and the failure is recorded, so that a wrong expression loses no events.
 pub(super) fn dropped_by(
     filters: &[Compiled],
     evaluation: &mut Evaluation<'_>,

@@ -5,8 +5,7 @@
 //!  record + decision spec ──▶ explode ──▶ normalize ──▶ filter ──▶ dedup ──▶ items
 //! ```
 //!
-//! `pipeline` is the way in. The gateway uses `body` and `names` before an event is durable, so that
-//! what it answers is what the engine will do.
+//! `pipeline` is the entry point. The gateway uses `body` and `names` too, so that its answer matches the engine.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 

@@ -27,8 +27,7 @@ pub fn essence(content_type: &str) -> Option<&str> {
         .then_some(first)
 }
 
-/// Returns whether the media type is JSON: `application/json`, its older names, and all types that end in `+json`
-/// (RFC 6839).
+/// Returns whether the media type is JSON: `application/json`, its older names, or a `+json` type (RFC 6839).
 #[must_use]
 pub fn is_json(essence: &str) -> bool {
     let suffix = essence.len().checked_sub("+json".len());

@@ -1,5 +1,4 @@
-//! Derives the name of an Observation from the event or fingerprint that it stands for, so that two writers of one
-//! event write the same object.
+//! Derives an Observation's name from its event or fingerprint, so that two writers write the same object.
 //!
 //! ```text
 //!  <ingestor, at most 42 characters>-<20 characters>        at most 63: a DNS label
@@ -25,19 +24,16 @@ use sha2::{Digest as _, Sha256};
 use api::decision::Identity;
 use base::Event;
 
-/// Number of hash characters at the end of an Observation's name. They have 100 bits: a collision among a billion
-/// names of one Ingestor has a chance of 2^-41.
+/// Hash characters in a name: 100 bits, so a billion names of one Ingestor collide with a chance of 2^-41.
 const HASH_CHARS: usize = 20;
 
-/// Maximum length of the part of an Observation's name before the hash. With the dash and the hash, the name is a
-/// DNS label.
+/// Maximum length of a name's prefix. With the dash and the hash, the name is a DNS label.
 const MAX_PREFIX_CHARS: usize = 63 - 1 - HASH_CHARS;
 
 /// Characters of the hash in an Observation's name: Crockford's base32 alphabet in lower case, without i, l, o, u.
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 
-/// Returns the name of the Observation that an event becomes. If the Ingestor splits the event into several parts,
-/// each becomes an Observation with its own name, and `index` is the number of the part, from 0.
+/// Returns the name of the Observation for the item `index` of an event. The index is 0 if the event isn't split.
 #[must_use]
 pub fn event(ingestor: &Identity, event_id: &str, index: u32) -> String {
     let index = index.to_string();
@@ -46,8 +42,7 @@ pub fn event(ingestor: &Identity, event_id: &str, index: u32) -> String {
     build_name(ingestor, &fields)
 }
 
-/// Returns the name of the Observation for all events of an Ingestor that have the same fingerprint, and so count
-/// as duplicates, in the time window with this `number`.
+/// Returns the name of the Observation for all events with this fingerprint in the time window `number`.
 #[must_use]
 pub fn window(ingestor: &Identity, fingerprint: &[u8; 32], number: i64) -> String {
     let number = number.to_string();
@@ -55,8 +50,8 @@ pub fn window(ingestor: &Identity, fingerprint: &[u8; 32], number: i64) -> Strin
     build_name(ingestor, &[uid, b"window", fingerprint, number.as_bytes()])
 }
 
-/// Returns the name of an alert's next Observation in a deduplication window, when it has ended or fires again. The
-/// name is derived from the UID of the previous Observation.
+/// Derives the name of the Observation that comes after the one with `previous_uid`. An alert gets such a successor
+/// each time that it resolves or fires again within one deduplication window.
 #[must_use]
 pub fn after(ingestor: &Identity, previous_uid: &str) -> String {
     build_name(
@@ -65,8 +60,7 @@ pub fn after(ingestor: &Identity, previous_uid: &str) -> String {
     )
 }
 
-/// Number of bytes of the payload's digest that [`apart`] adds to an event's id. They distinguish events with the
-/// same id and different payloads. A sender has one or two such events, and not thousands.
+/// Bytes of the payload's digest that tell events with the same id apart. A sender has one or two such events.
 const PAYLOAD_SUFFIX_BYTES: usize = 4;
 
 /// Returns a new id for an event whose sender has used its id before, for another payload.
@@ -80,9 +74,8 @@ pub fn with_payload_suffix(event_id: &str, payload: &[u8; 32]) -> String {
     format!("{event_id}~{digest}")
 }
 
-/// Returns whether the event's id comes from a provider that doesn't sign its ids, such as GitHub. The part of the
-/// id before the first `/` names the provider. An id with `~` doesn't count: Zen Fabric has made it, because the
-/// provider's id was used twice.
+/// Returns whether the event's id comes from a provider that doesn't sign its ids, such as GitHub. The prefix before
+/// `/` names the provider. An id with `~` doesn't count: Zen Fabric has made it for a reused id.
 #[must_use]
 pub fn is_unsigned_provider_id(event_id: &str) -> bool {
     const PROVIDERS: [&str; 2] = ["github", "bitbucket"];
@@ -90,8 +83,8 @@ pub fn is_unsigned_provider_id(event_id: &str) -> bool {
     origin.is_some_and(|origin| PROVIDERS.contains(&origin)) && !event_id.contains('~')
 }
 
-/// Returns whether the event's provider may change the body in a redelivery, so that the id alone identifies the event.
-/// The id's prefix before `/` says where the id came from, such as the signature scheme.
+/// Returns whether the event's provider may rewrite the body when it delivers the event again. Two bodies with one id
+/// are then the same event. The id's prefix before `/` names where the id came from, such as the signature scheme.
 #[must_use]
 pub fn is_rewritten(event: &Event) -> bool {
     let header = |name: &str| {
@@ -149,8 +142,7 @@ fn hash(fields: &[&[u8]]) -> String {
     text
 }
 
-/// Returns one SHA-256 of all fields. The length of each field goes before it, so that `ab`, `c` and `a`, `bc`
-/// differ.
+/// Returns one SHA-256 of all fields. Each is prefixed with its length, so that `ab`, `c` and `a`, `bc` differ.
 #[must_use]
 pub fn digest(fields: &[&[u8]]) -> [u8; 32] {
     let mut sha = Sha256::new();

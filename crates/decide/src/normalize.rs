@@ -26,8 +26,7 @@ use super::{
 };
 use cel::{Fault, Scope, Value, times, to_json};
 
-/// Version of the word lists for severities and categories that applies to constants in an Ingestor's mapping, such
-/// as `high`. It is always the newest version, which has all words of the earlier ones.
+/// Version of the word lists for constants in a mapping: the newest, which has all words of the earlier ones.
 const LATEST_DIALECT: u32 = u32::MAX;
 
 /// The compiled `normalize` of an Ingestor: the mapping of an event to the fields of its Observation.
@@ -120,7 +119,6 @@ impl Compiled {
         compiled
     }
 
-    /// Returns the variables that the CEL expressions of `normalize` use.
     pub(super) fn uses(&self) -> Scope {
         let required = [
             &self.source,
@@ -140,15 +138,15 @@ impl Compiled {
             .fold(Scope::default(), Scope::union)
     }
 
-    /// Creates a draft of the Observation, with the fields for which the event has a value. Required fields may
-    /// still be missing: `finish` checks them, after the filters. `ingestor` is the Ingestor's name, which becomes
-    /// the field `source` unless the event has a value for it.
+    /// Evaluates the fields of an Observation. Required ones may still be missing: `finish` checks them after the
+    /// filters. The Ingestor's name, `ingestor`, is the default of the field `source`.
     pub(super) fn draft(
         &self,
         ingestor: &str,
         accepted_at: Millis,
         evaluation: &mut Evaluation<'_>,
     ) -> Draft {
+        /// Evaluates and converts a field; `None` if it is unset or has no value. Errors are recorded in `evaluation`.
         fn read<T>(
             field: Option<&Field>,
             evaluation: &mut Evaluation<'_>,
@@ -180,7 +178,7 @@ impl Compiled {
         }
     }
 
-    /// Evaluates the Observation's `resource`, and cuts each part to its maximum length; `None` if all are absent.
+    /// Evaluates the Observation's `resource`; `None` if all parts are absent. The constants are their maximum lengths.
     fn resource(&self, evaluation: &mut Evaluation<'_>) -> Option<Resource> {
         let mut part = |field: &Option<Field>, max_chars: usize| {
             let part = |value: &Value| Ok(Some(scalar_text(value)?).filter(|text| !is_blank(text)));
@@ -227,11 +225,10 @@ impl Compiled {
         }
     }
 
-    /// Returns the complete Observation that is made of a draft, after the Ingestor's filters have let the event
-    /// pass.
+    /// Completes the draft of an Observation that has passed the filters, with a count of 1 and nothing aggregated.
     ///
     /// # Errors
-    /// The event has no value for a required field of the Observation, or has used up its units of work.
+    /// A required field has no value: the event lacks it, or its expression failed, as for an exhausted CEL budget.
     pub(super) fn finish(
         &self,
         draft: Draft,
@@ -292,8 +289,7 @@ impl Compiled {
 }
 
 impl Draft {
-    /// Returns the draft of the Observation as the variable `event`, which CEL expressions of filters and
-    /// fingerprints can use. Fields that the draft lacks have no entry.
+    /// Converts the draft to the CEL variable `event`, for filters and fingerprints. Absent fields get no entry.
     pub(super) fn value(&self) -> Value {
         let mut entries = vec![
             ("source", Value::text(&self.source)),
@@ -340,6 +336,7 @@ fn scalar_text(value: &Value) -> Result<String, String> {
     cel::scalar_text(value).ok_or_else(|| format!("it gave a {}, not a text", value.type_name()))
 }
 
+/// Sanitizes the Observation's field `source` to a DNS label (at most `LABEL` characters); `Ok(None)` if empty.
 fn parse_source(text: &str) -> Result<Option<String>, String> {
     let sanitized = sanitize(text, '-', LABEL);
     if sanitized.is_empty() && !text.is_empty() {
@@ -374,6 +371,7 @@ fn parse_severity(value: &Value, dialect: u32) -> Result<Option<Severity>, Strin
         .ok_or_else(|| format!("{:?} is no severity that is known", clip(&word, LABEL)))
 }
 
+/// Sanitizes an `eventType` to snake case, at most `EVENT_TYPE` characters long; `Ok(None)` if the text is empty.
 fn parse_event_type(value: &Value) -> Result<Option<String>, String> {
     let text = scalar_text(value)?;
     let sanitized = sanitize(&text, '_', EVENT_TYPE);
@@ -420,7 +418,6 @@ fn parse_time(value: &Value, dialect: u32) -> Result<Option<Timestamp>, String> 
     })
 }
 
-/// Converts the time at which an event was accepted from milliseconds to a timestamp.
 pub(super) fn timestamp(at: Millis) -> Timestamp {
     Timestamp::from_millisecond(at.0).unwrap_or(Timestamp::UNIX_EPOCH)
 }

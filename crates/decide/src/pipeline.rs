@@ -1,5 +1,4 @@
-//! Compiles decision specs, and defines the results of processing an event by such a spec. The results depend only
-//! on the event's record and its decision spec.
+//! Compiles decision specs, and defines their results, which depend only on an event's record and its spec.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
@@ -8,12 +7,10 @@ use base::{Letter, Millis, Record};
 
 use super::decide;
 
-/// Index of a dead letter that is about the whole event and not about one of its items: the body or the list of
-/// items can't be read. A replay processes every item.
+/// Item index of a dead letter for a whole event, whose body or items can't be read. A replay processes every item.
 pub const WHOLE: u32 = u32::MAX;
 
-/// The part of an Ingestor's spec by which events are processed (decision spec), with compiled CEL expressions. It
-/// is compiled once, and shared by all events that it applies to.
+/// A decision spec with compiled CEL expressions. It is compiled once, and shared by all its events.
 #[derive(Clone)]
 pub struct Compiled {
     inner: Arc<decide::Compiled>,
@@ -38,11 +35,9 @@ pub struct CompileError {
 /// Result of processing one event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// Decisions on the items of the event, by the part's index. An event has several parts if the Ingestor's
-    /// expression `explode` splits it, and else one.
+    /// Decision on each item, by index. An event has one item unless the Ingestor's `explode` splits it.
     pub items: Vec<Verdict>,
-    /// CEL expressions that failed on this event, each with its first error. They appear in metrics and in a
-    /// condition of the Ingestor.
+    /// The first error of each CEL expression that failed on this event, for metrics and the Ingestor's conditions.
     pub errors: Vec<ExpressionError>,
 }
 
@@ -57,14 +52,11 @@ pub struct ExpressionError {
 /// Decision on an event, or on one part of a split event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// One of the Ingestor's filters has dropped the event, or one part of it if the Ingestor's `explode`
-    /// expression has split it into several.
+    /// One of the Ingestor's filters has dropped the item.
     Filtered {
-        /// The filter's name.
         filter: Arc<str>,
     },
-    /// The event can't be processed and becomes a dead letter, since a retry would fail again. If the Ingestor's
-    /// `explode` expression has split the event into several parts, this may be about only one of them.
+    /// The item or the whole event becomes a dead letter, since a retry would fail again.
     Dead(Letter),
     Write(Box<Item>),
 }
@@ -74,15 +66,13 @@ pub enum Verdict {
 pub struct Item {
     /// The item's index among the items of its event, if the event was split.
     pub index: u32,
-    /// Name of the Observation. Duplicates have the same name, since it is derived from the event's id, or from a
-    /// fingerprint of the Observation if the Ingestor finds duplicates by that.
+    /// Name of the Observation. It is derived from the event's id or fingerprint, so duplicates have the same one.
     pub name: String,
     /// All labels of the Observation; the writer adds none.
     pub labels: BTreeMap<String, String>,
     /// All annotations of the Observation. None are added when it is written to the API server.
     pub annotations: BTreeMap<String, String>,
-    /// Spec of the Observation that this event alone would become. With the deduplication strategy `aggregate`, one
-    /// Observation counts all equal events, and this one may be added to an Observation that exists already.
+    /// Spec for this item alone. With the strategy `aggregate`, it may be merged into an existing Observation.
     pub spec: ObservationSpec,
     pub dedup: DedupKind,
 }
@@ -90,25 +80,21 @@ pub struct Item {
 /// Treatment of an event if an Observation with its name exists already, by the Ingestor's deduplication strategy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DedupKind {
-    /// Strategy `event`: the Observation was made of an event with the same id, so the new event is dropped as a
-    /// duplicate. If the two events have different bodies, the new one becomes a dead letter.
+    /// Strategy `event`: an event with the same id is dropped, or becomes a dead letter if its body differs.
     Event,
-    /// Strategy `fingerprint`: the Observation has the same fingerprint, a hash of chosen fields, so the new event
-    /// is dropped as a duplicate.
+    /// Strategy `fingerprint`: the Observation has the same hash of chosen fields, so the new event is dropped.
     Fingerprint {
         /// End of the time window in which events with the same fingerprint count as duplicates.
         window_end: Millis,
     },
-    /// Strategy `aggregate`: the new event has the same fingerprint, a hash of chosen values, as the events that
-    /// the Observation counts already, and is added to them.
+    /// Strategy `aggregate`: the Observation has the same hash of chosen fields, and counts the new event too.
     Aggregate {
         /// End of the time window in which the Observation counts events with its fingerprint.
         window_end: Millis,
     },
 }
 
-/// Approximate memory that an `Item` takes, in bytes, without its labels and details. It includes the names,
-/// annotations and times, which are allocated separately.
+/// Approximate bytes of memory for an `Item` with its names, annotations and times, without labels and details.
 const ITEM_OVERHEAD_BYTES: usize = 1_024;
 
 impl Decision {
@@ -120,6 +106,7 @@ impl Decision {
 }
 
 impl Verdict {
+    /// Estimates the bytes of memory for one item's result: nothing (filtered), a dead letter, or an Observation.
     fn size(&self) -> usize {
         match self {
             Self::Filtered { .. } => size_of::<Self>(),
@@ -190,8 +177,7 @@ impl Compiled {
         self.inner.spec()
     }
 
-    /// Decides which Observations or dead letters an event becomes. Never panics, and takes a bounded amount of
-    /// time and memory.
+    /// Decides which Observations or dead letters an event becomes, in bounded time and memory. Never panics.
     #[must_use]
     pub fn decide(&self, record: &Record) -> Decision {
         self.inner.decide(record)

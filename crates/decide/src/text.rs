@@ -31,8 +31,7 @@ pub fn sanitize(text: &str, filler: char, max_chars: usize) -> String {
     result
 }
 
-/// Cuts `text` to `max_chars` characters. A text that was cut ends in `~` and a hash of the whole. Control characters
-/// become spaces.
+/// Cuts `text` to `max_chars` characters, ending in `~` and a hash if it was cut. Control characters become spaces.
 #[must_use]
 pub fn clip(text: &str, max_chars: usize) -> String {
     let clean = |c: char| if c.is_control() { ' ' } else { c };

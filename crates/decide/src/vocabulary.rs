@@ -1,7 +1,6 @@
 //! Translates the words of common tools for severities and categories to those of an Observation.
 //!
-//! Words are compared without case, blanks, dashes and underscores. `docs/expressions.md` is made from
-//! these tables, and a test holds the two together.
+//! Case, blanks, dashes and underscores are ignored. A test keeps `docs/expressions.md` equal to these tables.
 
 use api::observation::{Category, Severity};
 
@@ -96,9 +95,8 @@ pub const SEVERITIES: &[(Severity, &[&str])] = &[
     ),
 ];
 
-/// Words for each severity that were added to those in [`SEVERITIES`] later, in version 1 of the word lists. Events
-/// that were accepted under version 0 are still read without them; the field `dialect` of the Ingestor's rules, as
-/// its gateway has stored them, says which version counts. No word occurs twice, or in both lists.
+/// Words for each severity that version 1 of the word lists added to [`SEVERITIES`]. Events that were accepted under a
+/// decision spec with `dialect` 0 are still read without them. No word occurs twice, or in both lists.
 pub const LATER_SEVERITIES: &[(Severity, &[&str])] = &[
     (
         Severity::Critical,
@@ -302,8 +300,7 @@ pub fn is_blank(text: &str) -> bool {
     )
 }
 
-/// Returns whether a word in an event, such as `none` or `unknown`, means that there is no value. Used for fields
-/// in which any other word is an error.
+/// Returns whether a word such as `none` or `unknown` means "no value", in fields where other words are errors.
 #[must_use]
 pub fn is_nothing(word: &str) -> bool {
     ["null", "nil", "none", "never", "unknown", "undefined"]
@@ -332,8 +329,8 @@ pub fn severity(text: &str) -> Option<Severity> {
     first_release_severity(text).or_else(|| numbered_severity(text))
 }
 
-/// Parses a severity as the first release did: a word such as `critical`, or a CVSS score. Events that were accepted
-/// under `dialect` 0 (the version of the word lists) are read by this alone.
+/// Parses a severity as the first release did: a word such as `critical`, or a CVSS score, which [`score`] maps to a
+/// severity. Events that were accepted under that release's specs are still parsed only by this function.
 pub(crate) fn first_release_severity(word: &str) -> Option<Severity> {
     let canonical = canonical_word(word)?;
     // Protobuf enums include their type's name: SEVERITY_HIGH, HIGH_SEVERITY.
@@ -351,8 +348,8 @@ pub(crate) fn first_release_severity(word: &str) -> Option<Severity> {
         .and_then(score)
 }
 
-/// Parses a severity that comes with a label or a number. Its words are tried first, with and without the label (`High
-/// (P2)`). Otherwise a labelled level such as `Severity 3` is looked up as `p3`.
+/// Parses the forms of a severity that the first release didn't know. Looks the words up in both tables (`1 -
+/// Critical`, `High (P2)`, `Priority: urgent`). Failing that, reads a level such as `Severity 3` as `p3`.
 fn numbered_severity(text: &str) -> Option<Severity> {
     const LABELS: [&str; 5] = ["severity", "priority", "urgency", "impact", "prio"];
     if text.len() > 64 {
@@ -388,8 +385,7 @@ fn numbered_severity(text: &str) -> Option<Severity> {
     })
 }
 
-/// Returns the severity for a CVSS score (CVSS v3.1, section 5). Its levels none, low, medium, high and critical
-/// become info to critical.
+/// Maps a CVSS score to a severity (CVSS v3.1, section 5). The level none becomes info.
 #[must_use]
 pub fn score(score: f64) -> Option<Severity> {
     Some(match score {
@@ -438,8 +434,7 @@ fn look_up<T: Copy>(table: &[(T, &[&str])], word: &str) -> Option<T> {
     Some(row.0)
 }
 
-/// Returns a word in lower case, without blanks, dashes, underscores and parentheses, to look it up in the word
-/// lists of this file. `None`: it is longer than 64 bytes, as no word of the lists is.
+/// Lower-cases a word and strips blanks, `-`, `_` and parentheses; `None` beyond 64 bytes, as no known word is.
 fn canonical_word(word: &str) -> Option<String> {
     if word.len() > 64 {
         return None;

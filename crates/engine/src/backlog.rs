@@ -19,8 +19,8 @@ impl Backlog for Shared {
         self.tenures().len()
     }
 
-    /// Returns when the Ingestor's oldest unfinished event was accepted, over all journals. `Some(None)`: no event is
-    /// unfinished. `None`: the answer is unknown.
+    /// Returns when the Ingestor's oldest unfinished event was accepted, over all journals; `Some(None)` if all events
+    /// are finished. Returns `None` if that is unknown, as when one of `required_journals` is away but may come back.
     fn oldest<'a>(
         &'a self,
         ingestor: &'a IngestorUid,
@@ -29,7 +29,7 @@ impl Backlog for Shared {
         async move {
             let mut oldest: Option<Millis> = None;
             for log in self.logs.all_unless_missing(logs, self.clock.instant())? {
-                // An unclaimed or unreachable journal may hold events of any age, so the answer is unknown.
+                // A journal can be asked only if it is reachable and has accepted this core as the bucket's owner.
                 let claimed = log.claimed_bucket(Bucket::of(ingestor))?;
                 let accepted_at = claimed.subscription.oldest(ingestor).await.ok()?;
                 oldest = oldest.into_iter().chain(accepted_at).min();

@@ -1,5 +1,4 @@
-//! Provides the metric of closed endpoints, which refuse every event although senders rely on them. Every core
-//! reports all of them, since each core watches all Ingestors.
+//! Provides the metric of closed endpoints, which refuse every event. Each core watches and reports all of them.
 
 use std::sync::{Arc, Weak};
 
@@ -33,6 +32,8 @@ impl ClosedEndpoints {
     }
 }
 
+/// Creates the gauge of closed endpoints: webhook endpoints that refuse every event. It lists those that have accepted
+/// events before, or all closed ones if no endpoint is open.
 fn new_gauge() -> prometheus::Result<IntGaugeVec> {
     let help = "1 for each endpoint that is closed and used to accept events, or any if none is open; 100 at most.";
     let options = Opts::new("engine_closed_endpoint", help);
@@ -66,6 +67,7 @@ impl Collector for ClosedEndpoints {
         self.descriptor.desc()
     }
 
+    /// Computes, at each scrape, a series for each closed endpoint (one that refuses every event) from the statuses.
     fn collect(&self) -> Vec<MetricFamily> {
         let Some(shared) = self.shared.upgrade() else {
             return Vec::new();

@@ -16,8 +16,7 @@ use journal::{
     outgoing::{Answer, NotSent, Sending},
 };
 
-/// Starts the controllers of Destinations, remediations and sources, and returns their shared context. Fails if their
-/// metrics are registered already.
+/// Starts the controllers, and returns their shared context. Fails if their metrics are registered already.
 pub(super) fn spawn(
     shared: &Arc<Shared>,
     client: Client,
@@ -84,6 +83,7 @@ impl Gateway for Log {
         self.states.facts(ingestor)
     }
 
+    /// Appends a source's events to this gateway's journal. Tracks the call, so that a hanging gateway is noticed.
     fn append<'a>(
         &'a self,
         batch: Batch,

@@ -1,9 +1,8 @@
 //! Reports Ingestors whose status can't be written any more: somebody has put an owner into it, by hand or from
 //! another fleet's backup, whose epoch is too high for this fleet to pass.
 //!
-//! Their events are processed as ever. But the fence refuses every status, even one with a
-//! condition that would tell of this. So an Event on the object tells of it, which
-//! `kubectl describe` shows, and so does the log.
+//! Their events are still processed. But the fence refuses every status, even one that would report this. So a
+//! Kubernetes Event, which `kubectl describe` shows, and the log report it.
 
 use std::{
     collections::HashMap,
@@ -63,8 +62,8 @@ impl ExhaustedEpochs {
     }
 }
 
-/// Returns whether this core (`holder`, `epoch`) is locked out of the Ingestor's status for good: the stored owner
-/// supersedes it, with an epoch too high for any core to exceed.
+/// Returns whether this core can never write the Ingestor's status again. That is so if `status.owner` fences it out
+/// with an epoch of at least [`REACHABLE`], the limit that no core's epoch passes.
 pub(super) fn is_exhausted(ingestor: &Ingestor, holder: &str, epoch: Epoch) -> bool {
     let status = ingestor.status.as_ref();
     let owner = status.and_then(|status| status.owner.as_ref());

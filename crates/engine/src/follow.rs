@@ -1,6 +1,5 @@
-//! Follows the journal of one gateway: opens a subscription, claims the buckets (shards) that this core owns, and
-//! starts a queue for each Ingestor with events. A journal that can't be reached is tried again within a second and
-//! delays no other.
+//! Follows one gateway's journal: subscribes, claims the owned buckets, and starts a queue for each Ingestor with
+//! events. An unreachable journal is tried again within a second, and delays no other.
 
 use std::{
     collections::HashSet,
@@ -24,8 +23,7 @@ use super::{
     worker::contain,
 };
 
-/// How long to collect newly owned buckets, so that one call claims all of them in a journal. Buckets that
-/// are taken over together are announced one after the other within microseconds.
+/// How long to collect newly owned buckets for one claim. A takeover announces them within microseconds.
 const CLAIM_BATCH_DELAY: Duration = Duration::from_millis(1);
 
 type Claiming = BoxFuture<'static, (Vec<Claim>, Result<Vec<Fenced>, SubscriptionError>)>;
@@ -58,12 +56,13 @@ pub(super) async fn run(shared: Arc<Shared>, log: Arc<Log>, tasks: Tasks) {
             Err(error) => Some(error),
         };
         if let Some(error) = error {
-            if shared.on_subscription_error(&log, &error).is_some() && !has_warned {
+            let is_transient = shared.on_subscription_error(&log, &error).is_some();
+            if is_transient && !has_warned {
                 has_warned = true;
                 warn!(log = %log.id, %error, "a log can't be subscribed to; it is tried again");
             }
         } else if shared.holder().as_ref() != Some(&holder) {
-            // The next subscription is opened at once, under the new name.
+            // This core's identity has changed, so it subscribes again at once.
             continue;
         }
         let back_off = tokio::time::sleep(shared.retry_delay());
@@ -89,6 +88,7 @@ struct Subscriber<'a> {
 }
 
 impl<'a> Subscriber<'a> {
+    /// Creates the state of a new subscription, in which this core has claimed (registered as owner of) no bucket yet.
     fn new(shared: &'a Arc<Shared>, log: &'a Arc<Log>, tasks: &'a Tasks, session: Session) -> Self {
         Self {
             shared,
@@ -103,8 +103,8 @@ impl<'a> Subscriber<'a> {
         }
     }
 
-    /// Claims this core's buckets in the journal and starts tasks for new events, until the subscription is over.
-    /// Returns the error that ended it; `None`: it was cancelled through [`Session::closed`] or [`Log::detached`].
+    /// Claims this core's buckets (registers as their owner in the journal), and starts a task for each Ingestor with
+    /// new events. Returns the error that ended the subscription; `None` if it was closed or the journal was detached.
     async fn run(mut self) -> Option<SubscriptionError> {
         let subscription = Arc::clone(&self.session.subscription);
         let mut ready = subscription.ready();
@@ -162,7 +162,8 @@ impl<'a> Subscriber<'a> {
         self.batch_claims_until.get_or_insert(until);
     }
 
-    /// Claims the owned buckets that are still unclaimed in the journal, if this core may write now.
+    /// Sends a claim for the owned buckets that the journal doesn't know as this core's yet. A claim registers the
+    /// owner and fences out earlier ones. It waits for an open write gate, a delay's end, and the last claim's answer.
     fn start_claim(&mut self, is_gate_open: bool) {
         if self.log.take_claim_delay() && self.retry_at.is_none() {
             self.retry_at = Some(self.shared.clock.instant() + self.shared.retry_delay());
@@ -185,17 +186,18 @@ impl<'a> Subscriber<'a> {
         self.claim_in_flight = Some(claim.boxed());
     }
 
-    /// Records the journal's answer to `claims`, and starts the queues of the Ingestors that waited for it.
+    /// Records the journal's answer to this core's `claims` of bucket ownership, which lists the refused ones. Then
+    /// starts the queues (tasks) of the Ingestors that waited for the answer.
     fn on_claims_answered(
         &mut self,
         claims: &[Claim],
         answer: Result<Vec<Fenced>, SubscriptionError>,
     ) -> Result<(), SubscriptionError> {
-        // Epochs may have risen while the claim was under way.
+        // Buckets or epochs may have changed during the call, so they are checked again.
         self.has_unclaimed = true;
-        let refused = answer.as_deref().ok();
+        let refusals = answer.as_deref().ok();
         self.shared
-            .on_claims_answered(self.log, &self.session, claims, refused);
+            .on_claims_answered(self.log, &self.session, claims, refusals);
         let refused = answer?.len();
         self.log.mark_answered(self.shared.clock.instant());
         info!(
@@ -226,7 +228,8 @@ impl<'a> Subscriber<'a> {
         }
     }
 
-    /// Wakes the Ingestor's queue for this journal, or spawns it. Requires that its bucket is claimed here.
+    /// Wakes or spawns the queue (the task for one Ingestor's events in this journal). Requires that the journal has
+    /// accepted this core's claim to own the Ingestor's bucket.
     fn start_queue(&mut self, uid: IngestorUid) {
         let Some(claimed) = self.log.claimed_bucket(Bucket::of(&uid)) else {
             // Without a claim in flight, the bucket was just released, and its next owner gets the events.

@@ -5,9 +5,8 @@
 //!                    └───────────── pure: spec, pipeline ─────────────┘     └── async ──┘
 //! ```
 //!
-//! A replica works on the buckets that it owns (`owned`, carried out by `ownership`), in every log that
-//! is attached (`follow`). A queue is one Ingestor's records in one log (`worker`); its pace and
-//! its holds are the Ingestor's, over all logs (`account`).
+//! A core works on the buckets that it owns (`owned`, `ownership`) in every attached journal (`follow`). A queue is the
+//! task for one Ingestor in one journal (`worker`). An Ingestor's queues share its rate limit and backoffs.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 

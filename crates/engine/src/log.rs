@@ -25,21 +25,18 @@ use journal::{
 use self::{missing::DetachedLog, reachability::Reachability};
 use super::shared::Shared;
 
-/// Memory for the events of one journal that are being processed, and for the Observations made of them, in KiB: 32
-/// MiB for all Ingestors together. If it is used up, further events wait in the journal. Each journal has a budget
-/// of its own, so that a slow one takes no room from the others.
+/// Memory for one journal's events in processing and their Observations, in KiB, for all Ingestors together. Further
+/// events wait in the journal. Each journal has its own budget, so that a slow one takes no room from others.
 const BUDGET_KIB: usize = 32 * 1_024;
 
-/// Number of queues that may keep a few events beyond the memory budget while their writes fail. With at most 128 KiB
-/// for each, these are 8 MiB.
+/// Number of queues that may keep events beyond the budget while writes fail: 128 KiB each, 8 MiB in all.
 const MAX_UNBUDGETED_QUEUES: usize = 64;
 
-/// Time after which a journal counts as gone for good if its gateway has left and doesn't come back. Until then the
-/// Observations of its events are kept beyond their TTL: the journal may still have an event, and its Observation
-/// would be created again.
+/// Time after which a journal counts as gone for good if its gateway has left. Until then the Observations of its
+/// events outlive their TTL: the journal may still have an event that would create its Observation again.
 const GONE_AFTER: Duration = Duration::from_hours(1);
 
-/// The journal of one gateway, attached to this core. This crate calls it a log.
+/// This core's connection to the journal of one gateway.
 #[derive(Debug)]
 pub(super) struct Log {
     pub(super) id: LogId,
@@ -74,8 +71,7 @@ pub(super) struct ClaimedBucket {
     pub(super) log: Arc<Log>,
     pub(super) bucket: Bucket,
     pub(super) subscription: Arc<dyn Subscription>,
-    /// Cancelled when this core begins to give up the bucket, or to stop. It then fetches no new events of the
-    /// bucket and, soon after, begins no new writes. Writes in flight are finished.
+    /// Cancelled when the release of the bucket or the shutdown begins: see [`Shared::draining`].
     pub(super) draining: CancellationToken,
     /// Cancelled when all work on the bucket has to end at once.
     pub(super) stop: CancellationToken,
@@ -93,10 +89,10 @@ pub(super) struct QueuePermit {
 }
 
 impl Log {
-    /// Wraps the connection to a gateway's journal, in which no bucket is claimed yet. `stop` ends all work on it.
+    /// Wraps the connection to a gateway's journal, in which this core owns no bucket yet. `stop` ends all work on it.
     pub(super) fn new(source: Arc<dyn Source>, stop: &CancellationToken) -> Self {
         let id = source.log();
-        // `Parts` adapts the one connection to the three traits below.
+        // `Parts` is an adapter that implements three traits (`queues`, `states`, `intake`) on the one connection.
         let parts = Arc::new(Parts(source));
         Self {
             id,
@@ -174,6 +170,7 @@ impl Log {
         self.claimed_buckets.read().get(&bucket).cloned()
     }
 
+    /// Records that the journal has accepted this core as a bucket's owner. Stops the work under an earlier claim.
     pub(super) fn insert_claimed(&self, claimed: Arc<ClaimedBucket>) {
         let mut claimed_buckets = self.claimed_buckets.write();
         if let Some(replaced) = claimed_buckets.insert(claimed.bucket, claimed) {
@@ -211,7 +208,6 @@ impl ClaimedBucket {
         }
     }
 
-    /// Returns whether no queue of the bucket runs.
     pub(super) fn is_idle(&self) -> bool {
         self.running_queues.load(Ordering::SeqCst) == 0
     }
@@ -245,6 +241,7 @@ impl QueuePermit {
 }
 
 impl Drop for QueuePermit {
+    /// Counts the queue (an Ingestor's task) as ended. The last queue of a draining bucket lets its release go on.
     fn drop(&mut self) {
         let was_last = self.claimed.running_queues.fetch_sub(1, Ordering::SeqCst) == 1;
         if was_last && self.claimed.draining.is_cancelled() {
@@ -269,6 +266,7 @@ struct KnownLogs {
 }
 
 impl Logs {
+    /// Creates an empty registry at the core's start. Journals that it never sees count as away since then.
     pub(super) fn new(now: Instant) -> Self {
         Self {
             known: RwLock::default(),
@@ -276,8 +274,8 @@ impl Logs {
         }
     }
 
-    /// Returns all attached journals, or `None` if a `needed` one isn't attached but may still come back. A journal may
-    /// come back for [`GONE_AFTER`], counted from its detachment, or else from this core's start.
+    /// Returns all attached (connected) journals. Returns `None` if a `required` one is away but may come back: for
+    /// [`GONE_AFTER`] since it was detached, or since this core's start if it was never attached.
     pub(super) fn all_unless_missing(
         &self,
         needed: &[LogId],
@@ -300,6 +298,7 @@ impl Logs {
         self.known.read().attached.values().cloned().collect()
     }
 
+    /// Registers a gateway's journal as connected, and forgets that the gateway had left.
     pub(super) fn attach(&self, log: Arc<Log>) {
         let mut known = self.known.write();
         known.detached.remove(&log.id);

@@ -1,5 +1,4 @@
-//! Defines the metrics of the engine. Their labels are words from enums and names of gateways' Pods, never names of
-//! users' objects.
+//! Defines the engine's metrics. Labels are words from enums and names of gateways, never of users' objects.
 
 use std::time::Duration;
 
@@ -16,8 +15,7 @@ use ops::{
 
 use pacing::hold::HoldReason;
 
-/// Upper bounds of the buckets for the time to an Observation, in seconds: from an idle server's answer (5 ms) over
-/// the target (50 ms) to a backlog of an hour.
+/// Histogram bounds in seconds: from an idle server's answer (5 ms) over the target (50 ms) to an hour's backlog.
 const END_TO_END: &[f64] = &[
     0.005, 0.01, 0.02, 0.03, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0, 30.0, 300.0, 3_600.0,
 ];
@@ -35,11 +33,9 @@ pub struct Metrics {
     pub backlog: IntGauge,
     /// Number of unfinished events in gateways that are missing, by gateway.
     pub missing: IntGaugeVec,
-    /// Number of unfinished events that this core could process now. Events of Ingestors that are paused, at their
-    /// `maxPerMinute`, or stopped by failed writes don't count.
+    /// Unfinished events that could be processed now: their Ingestors aren't paused, rate-limited or held.
     pub due: IntGauge,
     oldest_due_age: Gauge,
-    /// Number of writes to the API server under way.
     pub in_flight: IntGauge,
     /// Maximum number of writes to the API server that may be under way at once. It follows the server's load.
     pub width: IntGauge,
@@ -62,7 +58,8 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Registers the metrics. Fails if one with the same name is registered already.
+    /// Registers the metrics; fails if a name is taken. In the help texts, an "end" is an event's final outcome, a
+    /// "hold" is a backoff of writes after a failure, and "effects" are API writes, bucket claims and commits.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let add = Registrar(registry);
         let calls = Opts::new("engine_api_calls_total", "Calls to the Kubernetes API.");

@@ -8,8 +8,8 @@
 //!      └────────── drop, another life ────────┘
 //! ```
 //!
-//! A bucket is claimed in each log separately. A log that refuses a claim, or a commit, ends the
-//! bucket's work in that log only, until the bucket is owned anew under a higher epoch.
+//! A bucket is claimed in each journal separately. A journal that refuses a claim or a commit ends the bucket's work in
+//! that journal only, until the bucket is owned anew under a higher epoch.
 //!
 //! Steps to take are returned as [`Action`]s, in order. Notices wait in an outbox,
 //! from which a `Released` is withdrawn if the bucket is owned again or dropped before it was sent.
@@ -73,7 +73,7 @@ pub(super) struct OwnedBuckets {
     outbox: VecDeque<Notice>,
 }
 
-/// A period in which this core owns a bucket. If it loses the bucket and gets the same epoch back, `serial` differs.
+/// A period in which this core owns a bucket. `acquisition_id` tells two periods with the same epoch apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Tenure {
     pub(super) epoch: Epoch,
@@ -105,7 +105,8 @@ impl OwnedBuckets {
             .collect()
     }
 
-    /// Begins to work on a bucket, or raises its epoch if this core does so already. Does nothing without a holder.
+    /// Starts to own a bucket under `epoch` (its fencing token), or raises the epoch of an owned one. Returns the
+    /// actions that stop a release under way. Does nothing while this core has no identity (`holder`).
     pub(super) fn own(&mut self, bucket: Bucket, epoch: Epoch) -> Vec<Action> {
         if self.holder.is_none() {
             return Vec::new();
@@ -116,8 +117,8 @@ impl OwnedBuckets {
                 state.raise_epoch(epoch);
                 return actions;
             }
-            // The bucket was being released. A fresh claim makes the journals announce its Ingestors again, which
-            // restarts the queues that have ended.
+            // Abort the release and start afresh. The journals then list the bucket's Ingestors with events again,
+            // which restarts the tasks that have ended.
             actions = self.drop_bucket(bucket);
         }
         self.withdraw_released(bucket);
@@ -127,8 +128,8 @@ impl OwnedBuckets {
         actions
     }
 
-    /// Begins to release a bucket. A bucket without work is reported as released at once. If its release is under
-    /// way already, this call changes nothing, and there is only one report.
+    /// Begins to hand a bucket over: returns a `Drain` for each journal in which it is worked on. Once no work is left,
+    /// one `Released` notice is queued for the coordination, however often this is called.
     pub(super) fn release(&mut self, bucket: Bucket, epoch: Epoch, now: Instant) -> Vec<Action> {
         let Some(state) = self.buckets.get_mut(&bucket) else {
             self.withdraw_released(bucket);
@@ -148,7 +149,7 @@ impl OwnedBuckets {
         actions
     }
 
-    /// Abandons a bucket without waiting for writes under way.
+    /// Abandons a bucket without waiting for writes under way. Returns the actions that stop its work in each journal.
     pub(super) fn drop_bucket(&mut self, bucket: Bucket) -> Vec<Action> {
         self.withdraw_released(bucket);
         let dropped = self.buckets.remove(&bucket);
@@ -162,7 +163,7 @@ impl OwnedBuckets {
         );
     }
 
-    // === logs ===
+    // === journals ===
 
     /// Records that a subscription to a journal is open, and returns its number.
     pub(super) fn open_session(&mut self, log: LogId) -> u64 {
@@ -189,8 +190,8 @@ impl OwnedBuckets {
         actions
     }
 
-    /// Returns the claims that a journal lacks (new buckets and raised epochs), and marks them as pending. The caller
-    /// sends them in one call, and passes the answer to [`Owned::on_claims_answered`] before it calls this again.
+    /// Returns the claims (requests to be a bucket's owner) to send to a journal, for new buckets and raised epochs,
+    /// and marks them as pending. The caller passes the answer to [`Self::on_claims_answered`] before the next call.
     pub(super) fn take_pending_claims(&mut self, log: LogId, session: u64) -> Vec<Claim> {
         if self.sessions.get(&log) != Some(&session) {
             return Vec::new();
@@ -217,8 +218,8 @@ impl OwnedBuckets {
         claims
     }
 
-    /// Applies a journal's answer to `claims`, and returns the actions that follow. `refused` lists the refused claims.
-    /// It is `None` if the call failed; the journal may have granted the claims even then.
+    /// Applies a journal's answer to this core's `claims` of bucket ownership, and returns the actions that follow.
+    /// `refused` is `None` if the call failed. An answer from an outdated subscription (`session`) is ignored.
     pub(super) fn on_claims_answered(
         &mut self,
         log: LogId,
@@ -235,7 +236,8 @@ impl OwnedBuckets {
         for claim in claims {
             let bucket = claim.bucket;
             let Some(fenced) = refusals.get(&bucket) else {
-                actions.extend(self.on_claim_not_refused(log, claim, refused.is_some()));
+                let granted = refused.is_some();
+                actions.extend(self.on_claim_not_refused(log, claim, granted));
                 actions.extend(self.finish_release_if_idle(bucket));
                 continue;
             };
@@ -264,8 +266,8 @@ impl OwnedBuckets {
         }
     }
 
-    /// Settles a pending claim that was `granted`, or whose call failed; a failure leaves the previous epoch in force.
-    /// Returns `Begin` for a granted first claim, and `Stop` if no claim remains or the bucket isn't wanted any more.
+    /// Settles a pending claim of bucket ownership that the journal has granted, or whose call failed. A failure leaves
+    /// the previous epoch in force. Returns whether to `Begin` or `Stop` the bucket's work in that journal, if either.
     fn on_claim_not_refused(&mut self, log: LogId, claim: &Claim, granted: bool) -> Option<Action> {
         let bucket = claim.bucket;
         let Some(previous_epoch) = self.pending_claim(log, claim) else {
@@ -274,6 +276,7 @@ impl OwnedBuckets {
         };
         let state = self.buckets.get_mut(&bucket)?;
         let epoch = if granted { claim.epoch } else { previous_epoch };
+        // A bucket in release begins no new work, but keeps an earlier claim in order to drain.
         let is_wanted = state.releasing.is_none() || previous_epoch.is_some();
         let Some(epoch) = epoch.filter(|_| is_wanted) else {
             state.claims.remove(&log);
@@ -285,8 +288,8 @@ impl OwnedBuckets {
             .then_some(Action::Begin(log, bucket))
     }
 
-    /// Handles a journal's refusal of a claim or commit, and stops the bucket's work in that journal. `fenced` names
-    /// the owner that the journal knows. Unless that one is newer, a bucket that is still wanted is claimed again.
+    /// Handles a journal's refusal to treat this core as a bucket's owner, and stops the bucket's work there. If
+    /// `fenced` names a newer owner, the claim stays refused. Otherwise it is forgotten, so that it is sent again.
     pub(super) fn on_fenced(&mut self, log: LogId, fenced: &Fenced) -> ClaimRejection {
         let bucket = fenced.bucket;
         let is_superseded = self.report_if_superseded(bucket, fenced.epoch, &fenced.holder);
@@ -319,8 +322,7 @@ impl OwnedBuckets {
         }
     }
 
-    /// Returns whether the owner stored in a journal or a status supersedes this core. If so, queues a `Fenced` notice
-    /// for the coordination, once for each such owner.
+    /// Returns whether a stored owner supersedes this core. If so, queues a `Fenced` notice, once for each owner.
     pub(super) fn report_if_superseded(
         &mut self,
         bucket: Bucket,
@@ -352,7 +354,8 @@ impl OwnedBuckets {
 
     // === releasing ===
 
-    /// Ends a releasing bucket's claim in one journal, whose queues have ended. The last journal completes the release.
+    /// Records that the tasks of a bucket in release have ended in one journal, and returns a `Stop` that gives up the
+    /// ownership (claim) there. After the last journal, the bucket is released.
     pub(super) fn on_queues_ended(&mut self, log: LogId, bucket: Bucket) -> Vec<Action> {
         let Some(state) = self.buckets.get_mut(&bucket) else {
             return Vec::new();
@@ -369,8 +372,8 @@ impl OwnedBuckets {
         self.buckets.values().any(|state| state.releasing.is_some())
     }
 
-    /// Ends the wait for unreachable journals in releases that are older than [`RELEASE_TIMEOUT`]. Returns the steps to
-    /// take, and for each such journal how many buckets no longer wait for it.
+    /// Stops waiting for unreachable journals in bucket releases that began [`RELEASE_TIMEOUT`] ago, as if their tasks
+    /// had ended. Returns the actions to run, and for each such journal the number of buckets that gave up on it.
     pub(super) fn expire_releases(
         &mut self,
         now: Instant,
@@ -416,7 +419,7 @@ impl OwnedBuckets {
         self.buckets.get(&bucket).and_then(BucketState::write_epoch)
     }
 
-    /// Returns the current period of ownership (tenure) of each bucket for which writes may begin. The map is cached.
+    /// Returns the epoch and acquisition of each owned bucket for which writes may begin. The map is cached.
     pub(super) fn tenures(&mut self) -> Arc<BTreeMap<Bucket, Tenure>> {
         self.buckets.tenures()
     }

@@ -1,7 +1,6 @@
 //! Carries out the steps that [`owned`](super::owned) returns, such as to start or stop the work on a bucket.
 //!
-//! One lock orders all calls about buckets. It is never held across an await, and the work on a
-//! single record doesn't need it.
+//! One lock orders all calls about buckets. It is never held across an await, and no single event needs it.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -23,9 +22,8 @@ use super::{
     shared::Shared,
 };
 
-/// If a journal has answered nothing for this long, the release of a bucket doesn't wait for it. Even a slow disk
-/// stores something in far less time. With one more second of patience, the release takes about 3 seconds, and a
-/// leader waits longer before it takes a bucket from an owner that doesn't react.
+/// Silence after which a release stops waiting for a journal. Even a slow disk answers far sooner. With one more second
+/// the release takes about 3 seconds, less than a leader waits for an owner that doesn't react.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(2);
 
 impl Shared {
@@ -37,7 +35,8 @@ impl Shared {
         });
     }
 
-    /// Calls `change` under the lock of the owned buckets, and wakes the task that sends notices if any are queued.
+    /// Calls `change` under the lock of the owned buckets. If notices for the coordination (a released bucket, a newer
+    /// owner, loads) are queued afterwards, wakes the task that sends them.
     pub(super) fn with_owned<T>(&self, change: impl FnOnce(&mut OwnedBuckets) -> T) -> T {
         let mut owned = self.owned.lock();
         let result = change(&mut owned);
@@ -48,6 +47,7 @@ impl Shared {
     }
 
     /// Begins, drains or stops the work on buckets as `actions` say, and releases stopped buckets in their journals.
+    /// Cancelling `draining` tells a bucket's queues (a task for each Ingestor) to finish what is in flight.
     fn execute(&self, owned: &mut OwnedBuckets, actions: Vec<Action>) {
         let mut actions = VecDeque::from(actions);
         let mut released: BTreeMap<LogId, Vec<Bucket>> = BTreeMap::new();
@@ -90,6 +90,7 @@ impl Shared {
         }
     }
 
+    /// Wakes each journal's subscriber task, so that it claims the buckets that this core owns now.
     pub(super) fn wake_subscribers(&self) {
         for log in self.logs.all() {
             log.claims_changed.notify_one();
@@ -98,7 +99,8 @@ impl Shared {
 
     // === commands ===
 
-    /// Sets this core's identity as an owner. Drops all buckets, and closes all subscriptions to have them reopened.
+    /// Sets the identity under which this core owns buckets; with `None` it may own none. Drops all buckets, and closes
+    /// the subscriptions to all journals, so that they are reopened under the new identity.
     pub(super) fn set_holder(&self, holder: Option<Holder>) {
         self.update_owned(|owned| owned.set_holder(holder));
         for log in self.logs.all() {
@@ -109,7 +111,7 @@ impl Shared {
         self.wake_subscribers();
     }
 
-    /// Changes the state of each bucket, and then carries out the steps for all of them.
+    /// Calls `change` for each of `buckets` (a bucket, perhaps with an epoch), then runs the returned actions.
     pub(super) fn update_each<T: Copy>(
         &self,
         buckets: &[T],
@@ -121,15 +123,15 @@ impl Shared {
         });
     }
 
-    // === logs ===
+    // === journals ===
 
     /// Returns the name under which this core owns buckets; `None`: it may own none now.
     pub(super) fn holder(&self) -> Option<Holder> {
         self.owned.lock().holder().cloned()
     }
 
-    /// Records a subscription that was opened as `holder`. Returns `None` if it must not be used: the journal is
-    /// detached, or the core has another name by now.
+    /// Registers a new subscription to a journal as its current session. Returns `None` if the subscription is
+    /// outdated: the journal was detached, or `holder`, this core's identity when it subscribed, has changed.
     pub(super) fn open_session(
         &self,
         log: &Log,
@@ -149,7 +151,7 @@ impl Shared {
         Some(session)
     }
 
-    /// Stops using a journal whose gateway has left, and ends the work on all buckets in it.
+    /// Stops using a journal whose gateway has left: closes its subscription (session), which ends all work in it.
     pub(super) fn detach(&self, log: &Log) {
         let session = {
             // `open_session` takes the same lock, so it can't open a session after this point.
@@ -162,6 +164,7 @@ impl Shared {
         }
     }
 
+    /// Ends a subscription (session) to a journal, and stops the work on all buckets in that journal.
     pub(super) fn close_session(&self, log: &Log, session: &Session) {
         session.closed.cancel();
         self.update_owned(|owned| owned.close_session(log.id, session.number));
@@ -169,7 +172,7 @@ impl Shared {
         log.stop_all_buckets();
     }
 
-    /// Logs the claims that a journal has refused, and applies its answer. `refused` is `None` if the call failed.
+    /// Applies a journal's answer to this core's `claims` of buckets, and logs refusals. `None`: the call failed.
     pub(super) fn on_claims_answered(
         &self,
         log: &Log,
@@ -180,7 +183,7 @@ impl Shared {
         for fenced in refused.into_iter().flatten() {
             self.metrics.fenced.inc();
             info!(log = %log.id, %fenced, "a log refuses to hand a bucket over");
-            // The journal refused although its owner has a lower epoch. The claim is repeated after a delay.
+            // The owner that the journal names has a lower epoch than ours, so the claim is retried after a delay.
             let sent_claim = claims.iter().find(|claim| claim.bucket == fenced.bucket);
             if sent_claim.is_some_and(|claim| claim.epoch > Some(fenced.epoch)) {
                 log.delay_next_claim();
@@ -191,7 +194,8 @@ impl Shared {
         });
     }
 
-    /// Handles a journal's refusal to store results of this core, or its notice that another core owns a bucket.
+    /// Handles a journal's refusal to treat this core as a bucket's owner, and stops the bucket's work there. If the
+    /// journal names no newer owner, the bucket is claimed again, after a delay that prevents a busy loop.
     pub(super) fn on_fenced(&self, log: &Log, fenced: &Fenced) {
         self.metrics.fenced.inc();
         let (is_superseded, is_unexplained) = self.with_owned(|owned| {
@@ -208,7 +212,8 @@ impl Shared {
         log.claims_changed.notify_one();
     }
 
-    /// Records that this core's work on a bucket in one journal has ended, so that the bucket can be released.
+    /// Lets a bucket's release go on once its last queue (an Ingestor's task) in one journal has ended. Does nothing if
+    /// a newer claim has replaced `claimed_bucket`, or if another queue has started.
     pub(super) fn on_queues_ended(&self, claimed: &Arc<ClaimedBucket>) {
         let (log, bucket) = (claimed.log.id, claimed.bucket);
         self.update_owned(|owned| {
@@ -222,7 +227,7 @@ impl Shared {
         });
     }
 
-    /// Ends releases that have waited long enough for silent journals. Returns whether any release is still under way.
+    /// Completes overdue bucket releases without their unreachable journals. Returns whether any release still waits.
     pub(super) fn expire_releases(&self) -> bool {
         let now = self.clock.instant();
         let is_silent = |log: &Log| log.silent_for(now) >= UNRESPONSIVE_AFTER;
@@ -237,7 +242,7 @@ impl Shared {
         });
         for (log, buckets) in given_up {
             warn!(
-                %log, buckets,
+                log = %log, buckets,
                 "buckets are released although their log can't be reached, or doesn't answer; what isn't committed stays in its journal for the next owner"
             );
         }
@@ -289,7 +294,7 @@ impl Shared {
         self.owned.lock().epoch(bucket)
     }
 
-    /// Returns the buckets for which this core may write, each with its current period of ownership (tenure).
+    /// Returns the owned buckets for which this core may write, each with its epoch.
     pub(super) fn tenures(&self) -> Arc<BTreeMap<Bucket, Tenure>> {
         self.owned.lock().tenures()
     }
@@ -306,7 +311,7 @@ impl Shared {
         true
     }
 
-    /// Returns the gateways that can't be reached although they have unfinished events, according to the statuses.
+    /// Returns the missing gateways: unreachable ones that still have unfinished events, by the Ingestors' statuses.
     pub(super) fn missing_gateways(&self) -> Vec<Missing> {
         let ingestors = self.ingestors.all();
         let statuses = ingestors.iter().map(|(_, ingestor)| &ingestor.status);

@@ -1,9 +1,8 @@
-//! Keeps the events of one Ingestor that are being processed. It does no I/O. An item is an event, or
-//! one part of an event that was split.
+//! Buffers one Ingestor's events in processing, without I/O. An item is an event, or one part of a split event.
 //!
 //! ```text
-//!  record ──admit──▶ items, in one lane per Observation name ──take──▶ batch ──▶ API
-//!                    lanes overlap, a lane keeps its order       ◀─finished── ends
+//!  record ──admit──▶ items, in a queue per Observation name ──take──▶ batch ──▶ API
+//!                    queues overlap, each keeps its order       ◀─finished── ends
 //!  all items of a record have their end ──ended──▶ journal ──committed──▶ gone
 //! ```
 
@@ -29,8 +28,7 @@ use decide::{
     pipeline::{DedupKind, Item, Verdict},
 };
 
-/// Namespace in which an Ingestor's Observations are written. If it is deleted and another one gets its name, the
-/// new one gets none of them: it may belong to somebody else.
+/// Namespace for an Ingestor's Observations. A later one of the same name gets none: it may be somebody else's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetNamespace {
     pub namespace: Box<str>,
@@ -42,7 +40,6 @@ pub struct TargetNamespace {
 #[derive(Clone, Debug)]
 pub struct Work {
     pub id: ItemId,
-    /// When the event was accepted.
     pub accepted_at: Millis,
     /// SHA-256 of the event's body.
     pub payload: PayloadDigest,
@@ -61,7 +58,6 @@ impl Work {
 /// Items for the same Observation, in order. They are written together.
 #[derive(Clone, Debug)]
 pub struct Batch {
-    /// Name of the Observation to write.
     pub name: Arc<str>,
     /// At least one. All have the same deduplication strategy and the same namespace.
     pub items: Vec<Work>,
@@ -70,11 +66,9 @@ pub struct Batch {
 /// Outcome of an item's write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ItemEnd {
-    /// A new Observation was created for the event.
     Observed,
     /// The event is a duplicate, or was added to the count of an Observation that existed already.
     Deduplicated,
-    /// The item became a dead letter, since retries can't help.
     Dead(Letter),
 }
 
@@ -107,8 +101,7 @@ struct Lane {
     one_by_one: bool,
     /// True if the next write waits only so that it can include more events. It may then begin early.
     is_gathering: bool,
-    /// Position of an event that the API server refused. Later items wait until the journal has stored its dead letter.
-    /// The Observation names only the last event that it counts, so it would seem to count that one, too.
+    /// Position of a refused event. Later items wait for its commit, or the aggregate would seem to count it.
     blocked_by: Option<Position>,
 }
 
@@ -118,13 +111,12 @@ enum LaneState {
     Ready,
     InFlight,
     Delayed(Instant),
-    /// See [`Lane::blocked_by`].
     Blocked,
 }
 
 impl Window {
-    /// Adds an event, and queues a write for each item that its `verdicts` keep. `bytes` is their size in memory.
-    /// Ignores an event that was added before, or that would overtake skipped events for the same Observation.
+    /// Buffers an event, and queues a write for each item that becomes an Observation; `bytes` is their memory. Ignores
+    /// a known event, and one that would overtake events left in the journal after failed writes of its Observation.
     pub fn admit(
         &mut self,
         record: &Record,
@@ -170,7 +162,7 @@ impl Window {
         }
     }
 
-    /// Finishes an event without a write, since another gateway's copy is finished. Its `items` count as duplicates.
+    /// Finishes an event as a duplicate, without a write: another gateway's copy of its request (twin) is finished.
     pub fn admit_twin(&mut self, record: &Record, items: usize) {
         let position = record.id.position;
         if self.records.contains_key(&position) {
@@ -182,7 +174,7 @@ impl Window {
         self.finish_record(position);
     }
 
-    /// Keeps the identity of an event's request until its commit, to recognise a copy in another gateway.
+    /// Stores the idempotency key of a buffered event's request, to recognise duplicates that other gateways accepted.
     pub fn keep_delivery(&mut self, position: Position, delivery: Delivery) {
         if let Some(open_record) = self.records.get_mut(&position) {
             open_record.delivery = Some(delivery);
@@ -195,7 +187,7 @@ impl Window {
         self.records.get(&position)?.delivery.as_ref()
     }
 
-    /// Appends an item to its lane: the queue of writes to one Observation. A lane that was idle becomes ready.
+    /// Appends an item to the queue of its Observation. A queue that was idle becomes ready.
     fn enqueue(&mut self, work: Work) {
         let name: Arc<str> = Arc::from(work.item.name.as_str());
         let lane = self.lanes.entry(Arc::clone(&name)).or_default();
@@ -206,8 +198,8 @@ impl Window {
         lane.waiting.push_back(work);
     }
 
-    /// Takes the next batch to write: up to `max` items from one lane (the queue of one Observation). Chooses the ready
-    /// lane whose name has the lowest `rank`, and among equals the one with the oldest event.
+    /// Takes up to `max` items for the next write, all for one Observation, namespace and dedup strategy. Chooses the
+    /// ready Observation with the lowest `rank` (its failed writes, in the engine), and among equals the oldest event.
     pub fn take_batch(
         &mut self,
         now: Instant,
@@ -215,7 +207,7 @@ impl Window {
         rank: impl Fn(&str) -> u32,
     ) -> Option<Batch> {
         self.wake_due(now);
-        // `ready` is sorted oldest first, so the first lane of rank 0 wins. That is the usual case.
+        // `ready` is sorted oldest first, so the first name of rank 0 wins. That is the usual case.
         let mut best: Option<(u32, &WriteOrder)> = None;
         for order @ (_, _, name) in &self.ready {
             let rank = rank(name);
@@ -244,6 +236,7 @@ impl Window {
         Some(Batch { name, items })
     }
 
+    /// Ends the delay of each Observation whose backoff or batching time is over at `now`.
     fn wake_due(&mut self, now: Instant) {
         while let Some((until, _)) = self.delayed.first()
             && *until <= now
@@ -253,8 +246,7 @@ impl Window {
         }
     }
 
-    /// Records the outcomes (`ends`) of a batch's first items, and returns its other items to the front of their lane
-    /// (the queue of one Observation). The lane's next write waits until `until`, if that is set.
+    /// Records the `outcomes` of a batch's first items, and requeues the rest. The next write waits for `until`.
     pub fn finish_batch(&mut self, batch: Batch, ends: Vec<ItemEnd>, until: Option<Instant>) {
         self.in_flight = self.in_flight.saturating_sub(1);
         let Batch { name, mut items } = batch;
@@ -262,7 +254,7 @@ impl Window {
         let unfinished = items.split_off(ends.len().min(items.len()));
         for (work, end) in items.into_iter().zip(ends) {
             let position = work.id.record.position;
-            // Later events wait until this dead letter is committed, or the aggregate would seem to count it.
+            // An aggregate stores only its last counted position, so later items must wait for this commit.
             if work.is_aggregate() && matches!(end, ItemEnd::Dead(_)) {
                 blocked_by = Some(position);
             }
@@ -282,7 +274,7 @@ impl Window {
         }
     }
 
-    /// Makes each further write of this Observation include only one event, and not several together.
+    /// Turns batching off for one Observation: each further write of it has only one item.
     pub fn write_one_by_one(&mut self, name: &str) {
         if let Some(lane) = self.lanes.get_mut(name) {
             lane.one_by_one = true;
@@ -301,7 +293,7 @@ impl Window {
         }
     }
 
-    /// Ends the delay of Observations that only wait to batch more items, if `is_enough` accepts their item count.
+    /// Ends the delay of Observations that only wait to gather a batch, if `is_enough` accepts their item count.
     pub fn wake_gathered(&mut self, is_enough: impl Fn(usize) -> bool) {
         let has_enough = |name: &str| {
             let lane = self.lanes.get(name);
@@ -318,6 +310,7 @@ impl Window {
         }
     }
 
+    /// Postpones the queued writes of the Observation `name`.
     fn delay(&mut self, name: &Arc<str>, until: Instant) {
         if let Some(lane) = self.lanes.get_mut(name) {
             lane.state = LaneState::Delayed(until);
@@ -325,8 +318,8 @@ impl Window {
         }
     }
 
-    /// Makes the lane (queue of writes) of the Observation `name` ready, or removes it if it is empty. The lane is
-    /// blocked instead if its next item comes after an event whose dead letter isn't committed yet.
+    /// Updates the queue of the Observation `name` after a write or a delay. It becomes ready, or is removed if empty.
+    /// It is blocked instead while its next item comes after a dead letter that the journal hasn't committed yet.
     fn set_ready(&mut self, name: &Arc<str>) {
         let Some(lane) = self.lanes.get_mut(name) else {
             return;
@@ -334,7 +327,7 @@ impl Window {
         let first = lane.waiting.front().map(|work| work.id);
         lane.state = match (first, lane.blocked_by) {
             (Some(first), Some(blocker)) if first.record.position > blocker => LaneState::Blocked,
-            // An empty lane is kept, so that it blocks events that arrive later.
+            // An empty queue is kept, so that it blocks events that arrive later.
             (None, Some(_)) => LaneState::Blocked,
             (Some(_) | None, _) => LaneState::Ready,
         };
@@ -348,7 +341,7 @@ impl Window {
         }
     }
 
-    /// Counts one item's outcome for its event, and finishes the event if that was its last write.
+    /// Counts one item's outcome for the event at `position`, and finishes the event if that was its last write.
     fn finish_item(&mut self, position: Position, name: &Arc<str>, end: ItemEnd) {
         let Some(open_record) = self.records.get_mut(&position) else {
             return;
@@ -367,6 +360,7 @@ impl Window {
         }
     }
 
+    /// Queues an event's outcome for the next commit to the journal. The event stays buffered until then.
     fn finish_record(&mut self, position: Position) {
         if let Some(open_record) = self.records.get_mut(&position) {
             self.outcomes.push(open_record.take_outcome(position));
@@ -379,12 +373,12 @@ impl Window {
         mem::take(&mut self.outcomes)
     }
 
-    /// Removes events whose outcomes the journal has stored. Later events that waited for that can be written now.
+    /// Handles a commit: removes the events whose `outcomes` the journal has stored, and unblocks writes behind them.
     pub fn committed(&mut self, outcomes: &[Ended]) {
         let mut dead_lettered = BTreeSet::new();
         for outcome in outcomes {
             self.remove_record(outcome.position);
-            // Only an event with a dead letter can block a lane (the queue of one Observation).
+            // Only an event with dead letters can block the queue of an Observation.
             if !outcome.letters.is_empty() {
                 dead_lettered.insert(outcome.position);
             }
@@ -404,6 +398,7 @@ impl Window {
         }
     }
 
+    /// Removes a buffered event, and subtracts its writes (one per item) and memory from the totals.
     fn remove_record(&mut self, position: Position) {
         if let Some(open_record) = self.records.remove(&position) {
             self.items = self.items.saturating_sub(open_record.writes);

@@ -1,8 +1,6 @@
-//! Remembers the requests whose events are finished, so that an event counts once if a second gateway has accepted
-//! the same request. It does no I/O.
+//! Remembers finished requests, so that an event counts once if two gateways accepted it. It does no I/O.
 //!
-//! A gateway knows only its own deliveries. One core works on an Ingestor's records in the journals of all
-//! gateways, and a delivery has the same key in each of them.
+//! A gateway knows only its own deliveries. One core sees those of all gateways, with the same key in each.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -35,8 +33,7 @@ struct Acceptance {
 }
 
 impl Delivery {
-    /// Returns the identity of an event's request; `None` if it has no idempotency key, or is a replay of a dead
-    /// letter.
+    /// Identifies the request that an event came with; `None` without an idempotency key, and for a replayed event.
     #[must_use]
     pub fn of(record: &Record) -> Option<Self> {
         let event = &record.event;
@@ -63,7 +60,7 @@ pub struct FinishedRequests {
 }
 
 impl FinishedRequests {
-    /// Remembers the request of a finished event, to recognise the same request in another gateway's journal.
+    /// Remembers a finished request by its idempotency key, to recognise a duplicate in another gateway's journal.
     pub fn note(&mut self, delivery: &Delivery) {
         let replaced = self.by_key.insert(delivery.key, delivery.acceptance);
         if replaced.is_none() {
@@ -76,8 +73,8 @@ impl FinishedRequests {
         }
     }
 
-    /// Returns whether the same request was finished in another gateway's journal. Two events in one journal are
-    /// never the same request: its gateway recognises repeated requests itself.
+    /// Returns whether a duplicate (twin) of this request was finished in another gateway's journal. Duplicates within
+    /// one journal don't count: its gateway recognises them itself.
     #[must_use]
     pub fn has_twin_of(&self, delivery: &Delivery) -> bool {
         let acceptance = &delivery.acceptance;

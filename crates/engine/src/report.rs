@@ -4,8 +4,7 @@
 //! A status that another owner has written under a higher epoch is not ours to write. That is reported
 //! once, and the Ingestor left alone until its bucket is owned under an epoch above it.
 //!
-//! Only Ingestors of which something has changed are checked: `view` says which they are,
-//! `schedule` in which order they are written.
+//! Only Ingestors with changes are checked: `view` finds them, and `schedule` orders their writes.
 
 mod counts;
 mod notify;
@@ -56,8 +55,7 @@ const CROWDED_SUFFIX: &str = "; because of them, all further events of the Inges
 const CHECK_AT_LEAST_EVERY: Duration = Duration::from_secs(1);
 /// Shortest time between two writes of one Ingestor's status that only update counters or refused requests.
 const COUNTERS_EVERY: Duration = Duration::from_secs(5);
-/// Of the status writes a second, about a quarter may be for Ingestors of which only the refused requests have
-/// changed. So somebody who sends bad requests to many endpoints doesn't delay other statuses.
+/// About a quarter of the status writes may be for refused requests alone, so bad requests can't delay others.
 const REFUSALS_DIVISOR: usize = 4;
 /// Longest wait before a failed status write is tried again, unless this kind of failure has another limit.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
@@ -73,8 +71,8 @@ struct WriteHistory {
     max_backoff: Duration,
 }
 
-/// Returns the longest wait before another try to write a status. For causes that end by themselves it is short, so
-/// that the status follows within moments of the recovery.
+/// Returns the backoff limit for a failed status write. A failure that would also back off writes of Observations (a
+/// hold) gets that limit: short if it is transient, such as an overload. All others get [`MAX_BACKOFF`].
 fn max_backoff(failure: &Failure) -> Duration {
     match verdict(failure) {
         Verdict::HoldName(reason) | Verdict::HoldIngestor(reason) => reason.longest_wait(),
@@ -164,6 +162,7 @@ async fn any_changed(receivers: &mut [watch::Receiver<u64>]) {
 
 impl StatusReporter {
     /// Checks the changed Ingestors, and writes the due statuses, most urgent first and at most `writes_per_second`.
+    /// Does nothing before the Ingestors are listed and this core has an identity (`holder`).
     async fn write_due_statuses(&mut self) {
         if !self.shared.ingestors.is_complete() {
             return;
@@ -192,7 +191,7 @@ impl StatusReporter {
         while attempts < budget
             && let Some(uid) = self.queue.pop_due()
         {
-            // The decision is made again, since the earlier writes took time.
+            // Earlier writes took time, so the decision is made again. The next round checks the result.
             let decision = self.decide_write(&uid, self.shared.clock.instant());
             self.queue.mark_stale(uid);
             let WriteDecision::Write(pending) = decision else {
@@ -211,7 +210,8 @@ impl StatusReporter {
         }
     }
 
-    /// Decides when the status of a changed Ingestor is written, and schedules that.
+    /// Schedules the status write of a changed Ingestor. Also notes whether its status is unwritable for good, because
+    /// `status.owner` has an epoch that no core can exceed.
     fn reschedule(&mut self, uid: &IngestorUid, now: Instant) {
         let Some(ingestor) = self.shared.ingestors.get(uid) else {
             self.history.remove(uid);
@@ -236,6 +236,8 @@ impl StatusReporter {
         self.queue.schedule(uid, schedule);
     }
 
+    /// Emits a Kubernetes Event for at most one owned Ingestor whose status can never be written again, because
+    /// `status.owner` has an epoch that no core can exceed.
     async fn report_exhausted_epochs(&mut self, now: Instant) {
         let is_owned = |uid: &&IngestorUid| self.view.epoch(Bucket::of(uid)).is_some();
         let exhausted = self.locked_out_uids.iter().filter(is_owned);
@@ -246,17 +248,17 @@ impl StatusReporter {
             .await;
     }
 
-    /// Sets the gauges of the backlog, of the Ingestors' queues, and of the writes to the API server.
+    /// Sets the gauges. Events are `due` unless their Ingestor is paused, rate-limited or `held` (backing off after
+    /// failed writes). `late` is the age of the oldest due event, and `width` the limit of concurrent writes.
     fn update_gauges(&self, now: Instant) {
         let (metrics, limiter) = (&self.shared.metrics, &self.shared.limiter);
         // An Ingestor with events that wait has a queue that runs, also while it is paused or held.
         let writes = self.shared.accounts.summary(self.view.active_uids(), now);
-        let (blocked_uids, oldest_due_at) = (&writes.idle, writes.front);
-        let blocked = blocked_uids.iter().map(|uid| self.view.backlog_of(uid));
+        let blocked = writes.idle.iter().map(|uid| self.view.backlog_of(uid));
         let backlog = self.view.backlog();
         set_gauge(&metrics.backlog, backlog);
         set_gauge(&metrics.due, backlog.saturating_sub(blocked.sum()));
-        let oldest_due_age = oldest_due_at.map(|at| self.shared.clock.now().since(at));
+        let oldest_due_age = writes.front.map(|at| self.shared.clock.now().since(at));
         metrics.late(oldest_due_age.unwrap_or_default());
         set_gauge(&metrics.held, writes.held);
         set_gauge(&metrics.active, self.shared.running_queues.len());
@@ -318,7 +320,8 @@ impl StatusReporter {
             .with_owned(|owned| owned.report_if_superseded(bucket, epoch, &holder))
     }
 
-    /// Returns the status that an Ingestor should have, and until when it stays correct if nothing changes.
+    /// Gathers the gateways' reports and this core's write state, and computes the status that an Ingestor should have.
+    /// Also returns until when that status stays correct if nothing changes.
     fn desired_status(
         &self,
         uid: &IngestorUid,
@@ -378,8 +381,8 @@ impl StatusReporter {
         (status, valid_for.map(|duration| now + duration))
     }
 
-    /// Writes a status, and the Observation and Event that announce its changes, if this core still owns the bucket and
-    /// may write. Returns whether it called the API server.
+    /// Writes a status if this core still owns the bucket and may write. Before it, an Observation reports a sender
+    /// that fell silent or came back. After it, an Event reports refused requests. Returns whether it called the API.
     async fn write(&mut self, pending: PendingWrite) -> bool {
         let bucket = Bucket::of(&pending.uid);
         let owned_epoch = self.shared.epoch(bucket).map(|epoch| epoch.0);
@@ -411,8 +414,8 @@ impl StatusReporter {
         true
     }
 
-    /// Reads an Ingestor again after the API server has refused a write of its status. Returns whether the status
-    /// names a newer owner than this core; the reason can also be the admission policy or an outdated version.
+    /// Reads an Ingestor again after a refused status write, and returns whether it names a newer owner. Other causes
+    /// are the admission policy and an outdated version.
     async fn reread_shows_newer_owner(&self, bucket: Bucket, target: &Target) -> bool {
         let observations = self.shared.writer.observations();
         let read = observations.ingestor(&target.namespace, &target.name);
@@ -424,8 +427,7 @@ impl StatusReporter {
         has_newer_owner
     }
 
-    /// Records the result of a status write, and sets when the next may be tried. `has_newer_owner` is true if another
-    /// core owns the Ingestor by now.
+    /// Records the result of a status write, and sets when the next may be tried.
     fn record_write(
         &mut self,
         uid: IngestorUid,

@@ -1,8 +1,7 @@
 //! Removes Observations whose TTL has expired.
 //!
-//! Each replica looks at all Observations, and removes those in the buckets that it owns. The
-//! bucket follows from the Ingestor that made the Observation; without one, from the Observation's
-//! own UID. An Observation stays longer than its time in three cases:
+//! Each core lists all Observations, and removes those in its buckets. The bucket follows from the UID of the
+//! Observation's Ingestor, or else from its own. An Observation outlives its TTL in three cases:
 //! - Its record isn't committed yet. The record may be delivered again, and would create the
 //!   Observation anew.
 //! - It stands for a window that hasn't ended, or whose Ingestor still has an uncommitted record
@@ -10,10 +9,9 @@
 //! - It counts events of a log that went away less than an hour ago. The log may come back and
 //!   still have these events.
 //!
-//! Lists are expensive where there are many Observations, and every replica makes them. So a
-//! replica that owns a third of the buckets lists a third as often, and after a long sweep the
-//! pause is long, too. An Observation may therefore outlive its time by about as many intervals as
-//! there are replicas.
+//! Lists are expensive where there are many Observations, and every replica makes them. So a replica that owns a third
+//! of the buckets lists a third as often, and after a long sweep the pause is long, too. An Observation may therefore
+//! outlive its time by about as many intervals as there are replicas.
 
 pub mod due;
 
@@ -35,8 +33,7 @@ use self::due::{Due, due};
 /// Maximum number of Observations in one page of a list. A page of small ones has about 1 MiB.
 const PAGE_SIZE: u32 = 500;
 
-/// Gives the facts about journals and buckets that decide whether an expired Observation may be removed. If a fact
-/// isn't known, the next search for expired Observations asks for it again.
+/// Tells whether journals still need an expired Observation. What is unknown is asked again in the next sweep.
 pub trait Backlog: Send + Sync + std::fmt::Debug {
     /// Returns whether this core owns the Ingestor, so that it may delete the Ingestor's expired Observations.
     fn is_ours(&self, ingestor: &IngestorUid) -> bool;
@@ -88,8 +85,8 @@ struct SweepTurn {
 }
 
 impl SweepTurn {
-    /// Returns whether this core sweeps at this check. Each check earns a credit for each owned bucket, and a sweep
-    /// costs [`BUCKETS`] credits. So all cores together sweep as often as a single one would.
+    /// Advances the schedule by one interval, and returns whether this core now sweeps (deletes expired Observations).
+    /// An interval earns a credit per owned bucket, and a sweep costs [`BUCKETS`]: one sweep over all cores.
     fn is_due_now(&mut self, owned_buckets: usize) -> bool {
         self.credit += owned_buckets;
         let is_due_now = self.credit >= usize::from(BUCKETS);
@@ -107,6 +104,7 @@ pub async fn run(sweeper: Sweeper, every: Duration, stop: CancellationToken) {
         .await;
 }
 
+/// Deletes expired Observations periodically. A core with a quarter of the buckets does so every fourth `interval`.
 async fn sweep_for_ever(sweeper: Sweeper, interval: Duration) -> ! {
     let (mut wait, mut turn) = (interval, SweepTurn::default());
     loop {
@@ -131,7 +129,6 @@ async fn sweep_for_ever(sweeper: Sweeper, interval: Duration) -> ! {
 /// Result of one sweep, which removes expired Observations.
 #[derive(Debug, Default)]
 pub struct Swept {
-    /// Number of expired Observations that this sweep has removed.
     pub removed: u64,
     /// Number of Observations that stay although their TTL has expired: their deletion failed.
     pub failed: u64,
@@ -140,6 +137,7 @@ pub struct Swept {
 }
 
 impl Swept {
+    /// Warns, with the first error, if this sweep couldn't delete some of the Observations whose TTL has expired.
     fn log_failures(&self) {
         if let Some(failure) = &self.first {
             warn!(
@@ -216,8 +214,8 @@ impl Sweeper {
         }
     }
 
-    /// Returns whether this core may delete an Observation now: its TTL has expired, the core owns its bucket, and no
-    /// unfinished event could create it again. Returns false if a journal can't be asked.
+    /// Returns whether this core may delete an Observation now: its TTL has expired, and the core owns its bucket. With
+    /// `Due::Unless`, the event that created it must be finished too, as must all events from its deduplication window.
     async fn may_remove(&self, object: &Aging, now: Millis) -> bool {
         match due(object, now) {
             Due::No => false,
@@ -232,11 +230,10 @@ impl Sweeper {
                 if !self.backlog.is_ours(&uid) {
                     return false;
                 }
-                let Some(oldest_pending) = self.backlog.oldest(&uid, &logs).await else {
-                    return false;
-                };
-                let Some(oldest_pending) = oldest_pending else {
-                    return true;
+                let oldest_pending = match self.backlog.oldest(&uid, &logs).await {
+                    None => return false,      // A journal can't be asked.
+                    Some(None) => return true, // All events are finished.
+                    Some(Some(accepted_at)) => accepted_at,
                 };
                 let is_window_done = window_end.is_none_or(|end| oldest_pending >= end);
                 is_window_done && self.backlog.is_committed(&uid, record).await
@@ -244,7 +241,7 @@ impl Sweeper {
         }
     }
 
-    /// Deletes an Observation once the limiter permits the call, unless another core owns its bucket by then.
+    /// Deletes an expired Observation once the limiter permits. Skips it if this core no longer owns its bucket.
     async fn remove(&self, object: &Aging) -> Removal {
         let meta = &object.metadata;
         let (Some(namespace), Some(name), Some(uid)) = (&meta.namespace, &meta.name, &meta.uid)

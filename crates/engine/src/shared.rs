@@ -50,8 +50,7 @@ pub(super) struct Shared {
     pub(super) metrics: Metrics,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) running_queues: RunningQueues,
-    /// Cancelled when the engine drains: no new events may be fetched and, soon after, no new writes may begin.
-    /// Writes in flight are finished.
+    /// Cancelled when the engine drains: no more fetches and, soon after, no new writes. Those in flight finish.
     pub(super) draining: CancellationToken,
     /// Cancelled when all work of the engine has to end at once.
     pub(super) stop: CancellationToken,
@@ -59,7 +58,7 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// Creates the state of an engine that owns nothing, and registers its metrics.
+    /// Creates the state of an engine that owns nothing, and registers its metrics. `ports` has its client and clock.
     pub(super) fn new(
         options: &Options,
         ports: &Ports,

@@ -29,7 +29,8 @@ struct Slot {
 }
 
 impl RunningQueues {
-    /// Tells the Ingestor's queue that there are new events. Returns false if none runs under this claim.
+    /// Tells the Ingestor's queue (its task for one journal) that there are new events. Returns false if none runs for
+    /// this very `claimed_bucket`; a task from an earlier ownership of the bucket doesn't count.
     pub(super) fn wake(&self, uid: &IngestorUid, claimed: &Arc<ClaimedBucket>) -> bool {
         let mut running = self.running.lock();
         let slot = find_slot(&mut running, uid, claimed.log.id);
@@ -41,8 +42,8 @@ impl RunningQueues {
         true
     }
 
-    /// Registers a queue for the Ingestor in `permit`'s journal. Returns the permit and a wake-up signal if the caller
-    /// must spawn the task. Returns `None` if an earlier task is still ending: that task runs again with `permit`.
+    /// Registers a queue (the task for one Ingestor and journal). `permit` delays its bucket's release. Returns the
+    /// permit and a wake-up signal if the caller must spawn the task; `None` if an ending task takes the permit.
     pub(super) fn register(
         &self,
         uid: &IngestorUid,
@@ -78,8 +79,8 @@ impl RunningQueues {
         find_slot(&mut self.running.lock(), uid, log).is_some_and(|slot| slot.has_new_events)
     }
 
-    /// Unregisters an ended queue, or returns the permit with which it must run again because its bucket was reclaimed.
-    /// `wake_up` identifies the queue, so that a newer one in the same slot is left alone.
+    /// Unregisters an ended queue (task). If this core has lost and regained the bucket meanwhile, returns the permit
+    /// with which the task runs again instead. Leaves a newer task alone, which has another `wake_up`.
     pub(super) fn finish_or_restart(
         &self,
         uid: &IngestorUid,
@@ -100,8 +101,8 @@ impl RunningQueues {
         None
     }
 
-    /// Returns whether a queue that has run out of events may end, and if so unregisters it. It may not if new events
-    /// were announced. If a permit for another run waits, the queue may end but stays registered.
+    /// Returns whether an idle queue (task) may end, and if so unregisters it. It must go on if new events were
+    /// announced. If this core has regained the bucket (`restart_permit`), it ends but stays registered.
     pub(super) fn leave_if_idle(&self, uid: &IngestorUid, log: LogId) -> bool {
         let mut running = self.running.lock();
         match find_slot(&mut running, uid, log) {
@@ -114,7 +115,6 @@ impl RunningQueues {
         }
     }
 
-    /// Returns the number of running queues.
     pub(super) fn len(&self) -> usize {
         self.running.lock().values().map(Vec::len).sum()
     }
@@ -136,7 +136,7 @@ impl RunningQueues {
         slots.any(|slot| slot.claimed.log.id != log)
     }
 
-    /// Wakes this core's tasks for the Ingestor's events in all journals but `log`, since its writes work again.
+    /// Wakes the Ingestor's tasks for all other journals, after a write of the Ingestor has succeeded again.
     pub(super) fn wake_others(&self, uid: &IngestorUid, log: LogId) {
         let running = self.running.lock();
         let slots = running.get(uid).into_iter().flatten();
@@ -151,6 +151,7 @@ fn find_slot<'a>(running: &'a mut Running, uid: &IngestorUid, log: LogId) -> Opt
     slots.find(|slot| slot.claimed.log.id == log)
 }
 
+/// Unregisters the Ingestor's queue (task) for one journal, and the Ingestor with its last queue.
 fn remove_slot(running: &mut Running, uid: &IngestorUid, log: LogId) {
     if let Some(slots) = running.get_mut(uid) {
         slots.retain(|slot| slot.claimed.log.id != log);

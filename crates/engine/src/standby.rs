@@ -1,11 +1,9 @@
 //! Keeps caches warm for the buckets (shards) that this core would take over next.
 //!
-//! Warm means: when such a bucket becomes its own, the first event of each Ingestor is decided with
-//! what is in memory. The watch holds every Ingestor anyway, and a subscription is open to every
-//! log; what takes time is compiling decision specs, about a millisecond each. So today's specs of
-//! these Ingestors are compiled ahead, from the watch: nothing is asked of a journal or of the API
-//! server. A backlog under an older spec, or a gateway of another release that writes a spec's text
-//! in its own way, is compiled when it is met.
+//! The watch has every Ingestor, and every journal has a subscription already. Only compiling a decision spec takes
+//! time, about a millisecond. So the current specs of these Ingestors are compiled ahead, from the watch, without a
+//! call to a journal or the API server. An older spec of a backlog, or one that a gateway of another release words
+//! differently, is compiled when it is met.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -87,7 +85,8 @@ async fn precompile(shared: &Shared, uids: Vec<IngestorUid>) {
     }
 }
 
-/// Returns the settings by which the Ingestor's events are processed, as the text that its gateway stores.
+/// Serializes the Ingestor's decision spec (the part that says what its events become) as gateways store it. Returns
+/// `None` if the UID of its namespace is unknown, or the spec can't be serialized.
 pub(super) fn spec_text(shared: &Shared, ingestor: &Ingestor) -> Option<String> {
     let namespace = ingestor.metadata.namespace.as_deref()?;
     let uid = shared.namespaces.uid(namespace)?;

@@ -39,8 +39,7 @@ use super::{
     ownership, report, shared::Shared, standby, storage, watch,
 };
 
-/// Names of the conditions without which this process doesn't report that it is ready: the first list of Ingestors
-/// is complete, and events can be processed.
+/// Names of the readiness gates: the first list of Ingestors is complete, and events can be processed.
 pub const GATES: [&str; 2] = ["ingestors", "events"];
 
 /// Capacity of the channel of notices. Further ones, a few for each bucket, wait where they can still be withdrawn.
@@ -96,7 +95,6 @@ impl std::fmt::Debug for Ports {
 /// Reason why this core can't begin to process events. Nothing runs then.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The metrics about processing events are registered already.
     #[error("register the engine's metrics")]
     Metrics(#[from] prometheus::Error),
 }
@@ -114,10 +112,9 @@ pub struct Handle {
 }
 
 impl Engine {
-    /// Starts the part of a core that processes events. It owns no bucket yet.
+    /// Starts the part of a core that processes events, with the client and clock in `ports`. It owns no bucket yet.
     ///
-    /// The gate `ingestors` opens when the first list of Ingestors is complete; before that no
-    /// event is worked on, since its pace isn't known.
+    /// Processing and `readiness` wait for the first list of Ingestors, since that has their rate limits.
     ///
     /// # Errors
     /// The metrics can't be registered.
@@ -153,7 +150,6 @@ impl Handle {
         });
     }
 
-    /// Starts the engine's background tasks.
     fn spawn_tasks(
         &self,
         options: &Options,
@@ -205,24 +201,23 @@ async fn report_readiness(shared: Arc<Shared>, gate: Gate) {
     gate.shut("no events are taken any more");
 }
 
-/// Number of connections to the API server that a new core opens ahead, for the first writes after a takeover. Unused
-/// ones would cost the server more than they are worth.
+/// Connections to the API server that a new core opens ahead of a takeover. More would only burden the server.
 const WARM_CONNECTIONS: usize = 4;
 
 /// Time limit for opening them. Handshakes take milliseconds, and a slow server is no reason to keep the core waiting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long to wait for each journal's answer with the highest epoch that it remembers. A leader asks for these if
-/// the `ShardMap` object is lost, and waits longer than this in total.
+/// How long to wait for each journal's highest epoch. A leader that has lost the `ShardMap` waits longer in total.
 const EPOCH_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// How often to check whether a release has waited long enough for an unreachable journal: a tenth of that wait.
 const RELEASE_CHECK_EVERY: Duration = Duration::from_millis(100);
 
-/// Polls while buckets are being released, so that a release stops waiting for an unreachable journal in time.
+/// Enforces the deadline for handing buckets over: while any release waits for a journal, polls for overdue ones.
 async fn time_out_releases(shared: Arc<Shared>) -> ! {
     loop {
         shared.release_started.notified().await;
+        // The call returns whether any release is still under way.
         while shared.expire_releases() {
             tokio::time::sleep(RELEASE_CHECK_EVERY).await;
         }
@@ -236,8 +231,7 @@ impl Handle {
         self.shared.set_holder(holder);
     }
 
-    /// Begins to use the journal of a gateway, and claims all owned buckets in it. It replaces a journal with the
-    /// same id.
+    /// Begins to use a gateway's journal, and claims all owned buckets in it. Replaces a journal with the same id.
     pub fn attach(&self, source: Arc<dyn Source>) {
         let log = Arc::new(Log::new(source, &self.shared.stop));
         self.detach(log.id);
@@ -261,9 +255,9 @@ impl Handle {
         self.shared.wake_subscribers();
     }
 
-    /// Finishes what is in flight on these buckets and stores the outcomes. Then reports each as [`Notice::Released`],
-    /// unless it was dropped meanwhile. Waits a second for a journal that can't be reached, and two for one that
-    /// doesn't answer; events without a stored outcome stay there.
+    /// Starts a graceful release of these buckets, and returns at once. Writes in flight finish, their outcomes are
+    /// stored, and [`Notice::Released`] follows unless the bucket is dropped first. The release gives up on an
+    /// unreachable journal after 1 s, and on a silent one after 2 s. Unfinished events stay in the journal.
     pub fn release(&self, buckets: &[(Bucket, Epoch)]) {
         let now = self.shared.clock.instant();
         let release = |owned: &mut OwnedBuckets, (bucket, epoch)| owned.release(bucket, epoch, now);
@@ -298,8 +292,7 @@ impl Handle {
         self.notices.lock().take()
     }
 
-    /// Opens some connections to the API server, since the first writes after a takeover would otherwise begin with
-    /// a handshake. Gives up after two seconds.
+    /// Opens connections to the API server, to spare the first writes after a takeover a handshake. Takes up to 2 s.
     pub async fn connect(&self) {
         let observations = self.shared.writer.observations().clone();
         let (connected, done) = oneshot::channel();
@@ -319,7 +312,7 @@ impl Handle {
         self.shared.wait_for_ingestors().await;
     }
 
-    /// Returns how many events wait in the owned buckets, as last reported. Those in missing gateways don't count.
+    /// Returns how many events wait in the owned buckets, as last reported, without long-unreachable gateways.
     #[must_use]
     pub fn backlog(&self) -> u64 {
         let tenures = self.shared.tenures();
@@ -349,8 +342,8 @@ impl Handle {
         followers(ingestors.iter().map(|(_, ingestor)| &**ingestor))
     }
 
-    /// Returns the highest stored epoch of each journal that answers, and of the Ingestors' statuses. A lost
-    /// `ShardMap` is rebuilt with epochs above them. Waits for the first list of Ingestors.
+    /// Collects the highest epochs (fencing tokens) in use: one from each journal that answers, and one from the
+    /// Ingestors' statuses. A lost `ShardMap` is rebuilt with epochs above them. Waits for the first list of Ingestors.
     pub async fn survey(&self) -> Vec<Epoch> {
         let logs = self.shared.logs.all();
         let requests = logs.iter().map(|log| log.queues.highest_epoch());
@@ -368,7 +361,7 @@ impl Handle {
         epochs
     }
 
-    /// Makes this core the owner of every bucket and lets it write, for tests with a single core.
+    /// Makes this core the sole owner of all buckets, above every stored epoch, and opens its write gate. For tests.
     #[cfg(feature = "testing")]
     pub async fn alone(&self, pod: &str) {
         let highest_stored = self.survey().await.into_iter().max().unwrap_or_default();

@@ -37,7 +37,6 @@ pub use self::{StatusChange as Change, StatusInputs as Known};
 /// Facts from which the status of an Ingestor is computed.
 #[derive(Clone, Debug)]
 pub struct StatusInputs<'a> {
-    /// The current Ingestor, with its stored status.
     pub ingestor: &'a Ingestor,
     /// Counts of the Ingestor's events, as far as the gateways' journals can be asked.
     pub tally: Tally,
@@ -49,8 +48,7 @@ pub struct StatusInputs<'a> {
     pub facts: Option<&'a Facts>,
     /// True if no gateway answers this core.
     pub unserved: bool,
-    /// How long gateways have accepted events without a break, as far as this core knows. `None`: one of them can't
-    /// be asked for the last events.
+    /// How long gateways have accepted events without a break; `None` if one can't be asked for its last events.
     pub served_for: Option<Duration>,
     /// The older Ingestor with the same URL path, if there is one.
     pub conflict: Option<&'a paths::Owner>,
@@ -73,7 +71,6 @@ pub(super) const RECENT_MS: i64 = 10 * 60 * 1_000;
 /// Urgency of a change of an Ingestor's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StatusChange {
-    /// Nothing in the status has changed, so that no write is needed.
     Nothing,
     /// Only the list of refused requests has changed. It is written last, since anybody can send bad requests.
     Refusals,
@@ -83,7 +80,7 @@ pub enum StatusChange {
     Conditions,
 }
 
-/// Computes the status that the Ingestor should have, from what the gateways report and from its stored status.
+/// Computes an Ingestor's status from its stored status, the gateways' report (`facts`) and their backlogs (`waiting`).
 #[must_use]
 pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
     let ingestor = inputs.ingestor;
@@ -108,6 +105,7 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
         (ConditionType::Silent, silent),
     ];
     let old_conditions = stored_status.map_or(&[][..], |status| status.conditions.as_slice());
+    // After a takeover, the previous owner's `Ready` stays until the source reports to this core.
     let inherited_ready = source::inherited_ready_condition(inputs);
     let to_condition = |(kind, state): (_, Option<ConditionState>)| match inherited_ready {
         Some(ready) if kind == ConditionType::Ready => Some(ready.clone()),
@@ -137,8 +135,9 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
     }
 }
 
-/// Returns how urgently an Ingestor's status has to be written. A new owner alone is no reason: it is written with
-/// the next other change, so that a core can take over many Ingestors without writing all their statuses.
+/// Classifies a change of an Ingestor's status by urgency: `Conditions` first, then `Counters`, then `Refusals`. A
+/// source's first position to resume from is as urgent as a condition. A new owner alone is no change, so that a core
+/// can take over many Ingestors without writing all their statuses.
 #[must_use]
 pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> StatusChange {
     let Some(before) = before else {
@@ -161,8 +160,8 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
     }
 }
 
-/// Computes the condition `Accepted`: whether gateways have loaded this generation of the spec. `facts` is their
-/// report. An Ingestor that follows objects or logs `inside` the cluster has rules of its own.
+/// Computes the condition `Accepted`: whether gateways have loaded this generation of the spec. `inputs.conflict` is an
+/// older Ingestor with the same URL path. In-cluster sources (objects, logs) have rules of their own.
 fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if inputs.ingestor.spec.source.in_cluster().is_some() {
         return source::accepted_condition(inputs);
@@ -207,8 +206,7 @@ const fn refusal_reason(refused: &Refusal) -> Reason {
     }
 }
 
-/// Computes the condition `Ready`: whether the endpoint accepts requests, by the gateways' report (`facts`). An
-/// Ingestor that follows objects or logs `inside` the cluster has rules of its own.
+/// Computes the condition `Ready`: whether the endpoint accepts requests. In-cluster sources have their own rules.
 fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if !inputs.ingestor.spec.enabled {
         return condition_false(Reason::Disabled, "spec.enabled is false");
@@ -244,8 +242,8 @@ fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     condition_false(reason, facts.secret.to_string())
 }
 
-/// Returns the condition's message for an endpoint that accepts requests. It names the entries of `auth` that don't
-/// work, and tells the user who rotates a Secret that some of its values can't be used.
+/// Builds the `Ready` message of a working endpoint. Appends warnings: a broken entry of `auth`, notes on which values
+/// of a Secret serve as keys (`report.keys`), and the number of unusable values in each Secret.
 fn serving_message(facts: &Facts) -> String {
     let broken_entry = (facts.secret != SecretState::Usable)
         .then(|| format!("an entry of `auth` accepts nobody: {}", facts.secret));
@@ -279,7 +277,8 @@ fn gateway_missing_condition(waiting: &[Waiting]) -> Option<ConditionState> {
     Some(condition_true(Reason::GatewayMissing, message))
 }
 
-/// Computes the condition `Degraded`. The first cause that applies is reported.
+/// Computes the condition `Degraded` from the first cause that applies: writes back off after failures, the journal
+/// quota is full, a pause, a problem of the source, a recent dead letter, or a recent expression error.
 fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     let message_if_recent = |failure: Option<&(Millis, String)>| {
         failure
@@ -349,8 +348,7 @@ fn condition_unknown(reason: Reason, message: &str) -> ConditionState {
     }
 }
 
-/// Returns the Ingestor's event counters. They never fall below those in the status, since this core can't count the
-/// events in a journal that it never reached or that is gone for good.
+/// Returns the event counters, never below the stored ones: a journal may be gone, or never have been reached.
 fn counters(tally: &Tally, stored_status: Option<&IngestorStatus>) -> Counters {
     let stored = stored_status.and_then(|status| status.counters);
     let stored = stored.unwrap_or_default();

@@ -21,10 +21,8 @@ use super::{shared::Shared, writer::Trouble};
 use ops::{admin::fleet::StoredObservations, kube::failure::Verb};
 use pacing::{hold::HoldReason, storage::StorageLimit};
 
-/// Interval at which it is checked whether Observations are to be counted.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
-/// Interval at which gateways are told the number.
 const REPORT_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -37,6 +35,7 @@ pub(super) struct Storage {
 }
 
 impl Storage {
+    /// Creates the cluster-wide quota of Observations, before the API server has counted any.
     pub(super) fn new(max: u64) -> Self {
         Self {
             limit: Mutex::new(StorageLimit::new(max)),
@@ -49,6 +48,7 @@ impl Storage {
         self.limit.lock().record_created(namespace);
     }
 
+    /// Returns the estimated number of Observations in the cluster, and their limit.
     pub(super) fn observations(&self) -> StoredObservations {
         let limit = self.limit.lock();
         StoredObservations {
@@ -57,7 +57,8 @@ impl Storage {
         }
     }
 
-    /// Returns why a namespace's writes must wait, if it exceeds its share of the cluster's limit of Observations.
+    /// Returns the error with which a namespace's writes must back off, if it exceeds its share of the cluster's limit
+    /// of Observations. Near that limit, also requests a count for a namespace that has none yet.
     pub(super) fn hold_if_over_share(&self, namespace: &str) -> Option<Trouble> {
         let mut limit = self.limit.lock();
         if limit.is_unknown(namespace) {

@@ -1,8 +1,7 @@
 //! Decides what the engine does after a failed call to the API server. It does no I/O.
 //!
-//! An event becomes a dead letter only if no retry can help. After a conflict the write is tried again at once, and
-//! other failures cause a hold, with backoff. If the failure is about one object, that object's name is held; if it is about the
-//! surroundings, the Ingestor is.
+//! An event becomes a dead letter only if no retry can help. After a conflict the write is tried again at once. Other
+//! failures cause a hold (backoff): of one Observation if they concern only that, or else of the Ingestor.
 
 use ops::kube::failure::{Cause, Failure, Verb};
 
@@ -30,8 +29,7 @@ pub enum Verdict {
 }
 
 with_names! {
-    /// Why an event, or one part of a split event, becomes a dead letter when its Observation is to be written.
-    /// The journal stores the names, which never change.
+    /// Why an item becomes a dead letter at its write. The journal stores the names, which never change.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum DeadReason: as_str {
         /// The Ingestor's namespace does not exist any more.
@@ -45,7 +43,8 @@ with_names! {
     }
 }
 
-/// Returns what to do after a failed API call for an Observation. `HoldName` backs off only that Observation's writes.
+/// Returns what to do after a failed API call for an Observation. Without a valid response (none, or a `Garbled` one),
+/// the result is `HoldName`: only the writes to that Observation's name back off.
 #[must_use]
 pub fn verdict(failure: &Failure) -> Verdict {
     match &failure.cause {
@@ -62,8 +61,9 @@ pub fn verdict(failure: &Failure) -> Verdict {
     }
 }
 
-/// Maps the API server's error status to the next step of a write. `Look` reads the existing object, `AskPlain` tries a
-/// dry run with a harmless Observation, and a hold backs off one Observation or the whole Ingestor.
+/// Maps the API server's error status to the next step of a write: read the existing object (`Look`) or the changed one
+/// (`ReadAgain`), start over since it is gone (`BeginAnew`), test by a dry run whether the event is at fault
+/// (`AskPlain`), make a dead letter (`Dead`), or back off one Observation (`HoldName`) or all (`HoldIngestor`).
 fn verdict_for_status(
     verb: Verb,
     code: u16,

@@ -80,7 +80,8 @@ pub(super) async fn sync_namespaces(shared: Arc<Shared>, client: Client) {
     }
 }
 
-/// Removes a deleted Ingestor's rate limit and failure state. If a queue of it still runs, that queue does so later.
+/// Removes a deleted Ingestor's rate limit and backoffs. Its remaining events are still processed: if a task for them
+/// runs, that task removes the state when it ends.
 fn forget_ingestor(shared: &Shared, uid: &IngestorUid) {
     info!(ingestor = %uid, "ingestor is gone; its backlog is finished");
     if !shared.running_queues.is_running(uid) {

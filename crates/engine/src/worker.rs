@@ -39,17 +39,14 @@ use pacing::{
 const MAX_RECORDS: usize = 1_024;
 /// Maximum number of Observations that one Ingestor's events in memory become. A single event may become more.
 const MAX_ITEMS: usize = 4_096;
-/// Maximum memory for one Ingestor's events with their Observations, in bytes and roughly. A single event may take
-/// more. At 1.5 KiB for an Observation, there is room for about `MAX_RECORDS` events with one each.
+/// Rough limit of buffered bytes: `MAX_RECORDS` Observations of 1.5 KiB. A single event may take more.
 const MAX_BYTES: usize = 2 * 1_024 * 1_024;
 /// Limits of one fetch: the number of events, and the size of their bodies.
 const FETCH_RECORDS: u32 = 256;
 const FETCH_BYTES: usize = 256 * 1_024;
-/// Maximum number of events that are fetched for an Ingestor whose writes have failed. One of them is chosen for a
-/// trial write. It is also the number of Observations whose failures are remembered.
+/// Maximum number of events fetched to choose a trial write from: as many as Observations can be held singly.
 const PROBE_RECORDS: u32 = 64;
-/// Maximum number of an Ingestor's events that are skipped because their Observations can't be written. Reading
-/// them again takes about a second. Beyond it, no more events are read until one of these can be written.
+/// Limit of skipped events, beyond which reading stops until one is written. Reading them again takes about 1 s.
 const MAX_SKIPPED: usize = 8_192;
 /// Maximum number of items in one write: as many as one event may have.
 const BATCH_ITEMS: usize = 1_000;
@@ -59,9 +56,8 @@ const MAX_WRITES: usize = 128;
 /// once. So is any batch while no more events fit into memory, as waiting would bring none.
 const COALESCE_FOR: Duration = Duration::from_secs(1);
 
-/// How long an Ingestor's queue still begins writes once its bucket is being released: enough for an API call or
-/// two. It must be short, since a leader gives up on an owner after some seconds. Items that a slow API server
-/// keeps waiting for longer stay in the journal for the next owner.
+/// How long a queue still begins writes once its bucket is being released: enough for an API call or two. A leader
+/// gives up on an owner after some seconds. Items that wait for longer stay in the journal for the next owner.
 const FLUSH_FOR: Duration = Duration::from_millis(100);
 
 /// Stands for the name of an Observation where a hold concerns the whole Ingestor.
@@ -84,12 +80,12 @@ struct IngestorQueue {
     is_caught_up: bool,
     /// True if the queue has skipped so many events after failed writes that it reads no more.
     is_at_skip_limit: bool,
-    /// Last seen value of the ledger's count of recoveries. If that has risen, this queue tries its writes again.
+    /// Last seen `recovery_count` of the Ingestor. If that has risen, this queue tries its writes again.
     seen_recoveries: u64,
     /// When the oldest event in memory was accepted, as last reported for the metrics.
     oldest_event_at: Option<Millis>,
     memory: Option<OwnedSemaphorePermit>,
-    /// Lets the queue keep a few events without `memory` while writes fail: see [`Queue::try_release_memory`].
+    /// Lets the queue keep a few events without `memory` while writes fail: see [`Self::try_release_memory`].
     unbudgeted_permit: Option<OwnedSemaphorePermit>,
     fetching: Option<BoxFuture<'static, Result<Fetched, SubscriptionError>>>,
     writing: FuturesUnordered<Writing>,
@@ -131,6 +127,7 @@ enum Phase {
 }
 
 impl IngestorQueue {
+    /// Creates the state of the task that turns one Ingestor's events in one journal into Observations.
     fn new(
         shared: &Arc<Shared>,
         claimed: &Arc<ClaimedBucket>,
@@ -170,14 +167,15 @@ impl IngestorQueue {
         }
     }
 
-    /// Processes the Ingestor's events until there are none left, or this core loses the bucket.
+    /// Fetches the Ingestor's events, writes their Observations and commits the outcomes, until no events are left or
+    /// this core loses the bucket. Before a long wait, the queue parks: it drops its buffer, to fetch again later.
     async fn run(mut self) {
         self.apply_rate_limit().await;
         loop {
             let now = self.shared.clock.instant();
             self.retry_at = self.retry_at.filter(|at| *at > now);
             self.close_when_due(now);
-            // Writes start first: they set aside held Observations, so that the fetch can read past them.
+            // Writes start first: they delay Observations that back off, so that the fetch can read past them.
             self.start_writes(now);
             self.start_fetch(now);
             self.start_commit(now);
@@ -203,15 +201,15 @@ impl IngestorQueue {
         }
     }
 
-    /// Stops fetching, since the bucket is being released, and lets all waiting items be written for a short time.
+    /// Stops fetching, since the bucket is being released, and lets all buffered items be written for a short time.
     fn begin_flush(&mut self) {
         self.phase = Phase::Flushing(self.shared.clock.instant() + FLUSH_FOR);
-        // What the fetch would bring is the next owner's, and it may wait long for memory.
+        // New events are left to the next owner. Besides, a fetch could wait long for memory.
         self.fetching = None;
         self.window.wake_all();
     }
 
-    /// Reports when the oldest of the Ingestor's events in this task's memory was accepted, for the metrics.
+    /// Publishes, for the metrics, when the oldest event in this queue's buffer was accepted; `None` if it is empty.
     fn publish_oldest_event(&mut self, accepted_at: Option<Millis>) {
         if std::mem::replace(&mut self.oldest_event_at, accepted_at) == accepted_at {
             return;
@@ -225,7 +223,8 @@ impl IngestorQueue {
 
     // === fetching ===
 
-    /// Starts to fetch the next events from the journal, if the queue may read and has memory for them.
+    /// Starts to fetch the next events from the journal, if the buffer has room. No fetch starts while the queue is
+    /// parked (waiting without a buffer), or has left too many events in the journal behind failing writes (skipped).
     fn start_fetch(&mut self, now: Instant) {
         self.publish_skip_limit();
         let is_blocked = self.is_caught_up
@@ -237,8 +236,8 @@ impl IngestorQueue {
         if is_blocked {
             return;
         }
-        // While all writes are held after failures, a few events suffice to choose a trial write from. With
-        // `maxPerMinute`, only as many are fetched as can be written within a second.
+        // While all writes back off, a few events suffice to choose a trial write from. With `maxPerMinute`, only as
+        // many are fetched as can be written within a second.
         let wanted = {
             let Ledger { holds, pace, .. } = &*self.account.lock();
             let max = if holds.holds_all() {
@@ -271,8 +270,8 @@ impl IngestorQueue {
         self.fetching = Some(fetch.boxed());
     }
 
-    /// Records for the Ingestor's status whether this queue has stopped reading, because it has skipped [`MAX_SKIPPED`]
-    /// events behind failed writes.
+    /// Publishes, for the status, whether this queue has stopped reading: it has left [`MAX_SKIPPED`] events of failing
+    /// Observations in the journal. A parked queue has cleared its buffer with that count, so its last report stays.
     fn publish_skip_limit(&mut self) {
         let is_at_limit = self.window.skipped_count() >= MAX_SKIPPED;
         if self.is_at_skip_limit != is_at_limit && self.parked.is_none() {
@@ -286,13 +285,13 @@ impl IngestorQueue {
         }
     }
 
-    /// Returns whether to fetch `wanted` more events: the window isn't full, and a throttled queue has at most `wanted`
-    /// writes waiting. To make room, drops events that wait behind failed writes; the journal keeps them.
+    /// Returns whether the buffer has room for `wanted` more events: it is less than half full and, if throttled, has
+    /// at most `wanted` writes waiting. To make room, leaves events of failing Observations in the journal.
     fn has_room(&mut self, wanted: u32) -> bool {
         let is_throttled = wanted < FETCH_RECORDS;
         let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
         let fits = |window: &Window, held_names: usize| {
-            // Each Observation in the window is one write, except those that are held after failures.
+            // Each Observation name in the buffer is one write, except those that back off (are held).
             let writes = window.names().saturating_sub(held_names);
             !is_half_full(window) && (writes <= wanted || !is_throttled)
         };
@@ -310,8 +309,8 @@ impl IngestorQueue {
         fits(&self.window, held_names)
     }
 
-    /// Adds fetched events and their memory reservation to the queue. If the fetch stopped at an event that can't be
-    /// processed yet, holds the Ingestor's writes and schedules a retry.
+    /// Adds fetched events and their memory reservation to the buffer. If the fetch stopped at an event that can't be
+    /// processed yet, backs off all writes of the Ingestor and schedules a retry.
     fn on_fetched(&mut self, outcome: Result<Fetched, SubscriptionError>) {
         let fetched = match outcome {
             Ok(fetched) => fetched,
@@ -341,6 +340,7 @@ impl IngestorQueue {
         self.release_spare_memory();
     }
 
+    /// Counts an event's failed CEL expressions, and keeps the first error for the Ingestor's status.
     fn record_expression_errors(&self, spec: SpecDigest, decision: &decide::pipeline::Decision) {
         let Some(error) = decision.errors.first() else {
             return;
@@ -360,7 +360,8 @@ impl IngestorQueue {
         }
     }
 
-    /// Gives the part of the memory budget back that the Ingestor's queue doesn't need.
+    /// Returns the reserved memory that the buffered events don't need. If the reservation covers them all, also
+    /// returns the permit to keep events beyond the journal's memory budget.
     fn release_spare_memory(&mut self) {
         let needed_kib = self.window.bytes().div_ceil(1_024);
         if let Some(memory) = &mut self.memory {
@@ -394,7 +395,8 @@ impl IngestorQueue {
         self.committing = Some(commit.boxed());
     }
 
-    /// Counts the committed outcomes (`ends`) and frees their events. After a failure, queues them for the next commit.
+    /// Handles a commit's result: counts the outcomes, keeps the last dead letter for the status, and frees the events.
+    /// After a failure, queues the outcomes for the next commit.
     fn on_committed(&mut self, ends: Vec<Ended>, outcome: Result<(), SubscriptionError>) {
         if let Err(error) = outcome {
             self.uncommitted.splice(0..0, ends);
@@ -420,8 +422,8 @@ impl IngestorQueue {
     }
 }
 
-/// Returns whether the window of events in memory has reached half of any limit. It is refilled only below that, so
-/// that each fetch is large enough to be worth its cost.
+/// Returns whether the buffer has reached half of any limit: of events, of their items (an event may be split), or of
+/// bytes. It is refilled only below that, so that each fetch is large enough to be worth its cost.
 fn is_half_full(window: &Window) -> bool {
     window.len() >= MAX_RECORDS / 2
         || window.items() >= MAX_ITEMS / 2

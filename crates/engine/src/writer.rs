@@ -122,8 +122,8 @@ impl Writer {
         written
     }
 
-    /// Writes a batch by its deduplication strategy, and tries again at once after a conflict, up to [`MAX_ROUNDS`]
-    /// times. Other failures give dead letters, a hold (backoff), or the request to write the items one by one.
+    /// Writes a batch by its deduplication strategy. Events that begin or end an alert (transitions) are written
+    /// singly. A failure gives another round, dead letters, a backoff (hold), or a retry of the items one by one.
     async fn write_with_retries(&self, batch: &Batch) -> Written {
         let items = batch.items.as_slice();
         let Some((first, rest)) = items.split_first() else {
@@ -148,6 +148,7 @@ impl Writer {
                 Err(failure) => failure,
             };
             match verdict(&failure) {
+                // The Observation was created, changed or deleted meanwhile: try again at once.
                 Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew => conflict = Some(failure),
                 // The API server finds the Observation invalid. Any item of an aggregate may be the cause.
                 Verdict::AskPlain if first.is_aggregate() && !rest.is_empty() => {
@@ -168,8 +169,8 @@ impl Writer {
         })
     }
 
-    /// Creates the Observation of `first`, and counts the other `items` as duplicates. An item whose id was used with
-    /// another body gets a new id and its own Observation: two webhooks of a provider may send one id to two gateways.
+    /// Creates the Observation of `first`, which is `items[0]`; the others are duplicates. An item whose id was used
+    /// with another body (`KeyReused`) gets a new id and Observation: two webhooks of a provider may send one id.
     async fn create_with_unique_ids(
         &self,
         first: &Work,
@@ -200,6 +201,7 @@ impl Writer {
         }
     }
 
+    /// Creates an item's Observation with `spec` in its namespace (`home`), and counts it for the quota and metrics.
     async fn create(&self, work: &Work, spec: ObservationSpec) -> Result<Stored, Failure> {
         let (namespace, name) = (&*work.home.namespace, work.item.name.as_str());
         let body = object::creation_body(work, spec);
@@ -210,7 +212,7 @@ impl Writer {
         Ok(stored)
     }
 
-    /// Adds `items` to the Observation that counts them, or creates it if it doesn't exist (`BeginAnew`).
+    /// Adds `items`, starting with `first`, to their aggregated Observation. A 404 (`BeginAnew`) creates it instead.
     async fn write_aggregate(&self, first: &Work, items: &[Work]) -> Result<Vec<ItemEnd>, Failure> {
         let (namespace, name) = (&*first.home.namespace, first.item.name.as_str());
         let read = self.observations.get(namespace, name);
@@ -255,8 +257,9 @@ impl Writer {
         Ok(ends)
     }
 
-    /// Finds out why the API server refused an Observation, by a dry run with a harmless one. If that is accepted, the
-    /// item becomes a dead letter. Otherwise the dry run's failure decides, usually for a hold.
+    /// Finds out why the API server refused an Observation, by a dry run with a minimal valid one in the same
+    /// namespace. If that is accepted, the item is at fault and becomes a dead letter. If it is invalid too, a policy
+    /// refuses all, and the Ingestor backs off (a hold). Other failures are treated as those of a real write.
     async fn diagnose_refusal(&self, work: &Work, failure: &Failure) -> Written {
         let (name, body) = object::dry_run_observation(work);
         let dry_run = self.observations.dry_run(&work.home.namespace, &name, body);
@@ -305,9 +308,8 @@ impl Writer {
     }
 }
 
-/// Returns what the result of a call says about the API server's load; `None`: nothing. Only calls that write
-/// events as Observations count, since lists take long on an idle server, too. A plain 500 says nothing either: a
-/// webhook may have failed for one object.
+/// Returns what a call's result says about the API server's load, if anything. Only calls for writes of Observations
+/// count, since lists are always slow. A plain 500 says nothing: a webhook may fail for one object.
 fn load_signal<T>(verb: Verb, outcome: &Result<T, Failure>, took: Duration) -> Option<Signal> {
     match verb {
         Verb::Create | Verb::Update | Verb::Get => {}
@@ -337,15 +339,16 @@ fn item_outcomes(items: &[Work], annotations: &BTreeMap<String, String>) -> Vec<
     items.iter().map(outcome).collect()
 }
 
-/// Returns an item's outcome, given the annotations of the existing Observation with its name: observed if this item
-/// created it, and else usually a duplicate. The same event id with another payload gives a dead letter, unless the
-/// provider changes the payloads of redeliveries (`is_rewritten`).
+/// Returns an item's outcome from the annotations of the Observation with its name: `RECORD` is the id of the creating
+/// item, and `PAYLOAD` its body's digest. The creator is observed, and other items are duplicates. The same event id
+/// with another body gives a dead letter, unless the provider changes bodies in redeliveries (`is_rewritten`).
 fn item_outcome(work: &Work, annotations: &BTreeMap<String, String>) -> ItemEnd {
     let annotation = |name: &str| annotations.get(name).map(String::as_str);
     if annotation(RECORD) == Some(work.id.to_string().as_str()) {
         return ItemEnd::Observed;
     }
     let payload = format!("{:?}", work.payload);
+    // Items are written in order. If a later item of this event created the aggregate, this one was refused.
     if work.is_aggregate()
         && annotation(RECORD).is_some_and(|made_by| aggregate::precedes_creator(work.id, made_by))
     {
@@ -364,6 +367,7 @@ fn item_outcome(work: &Work, annotations: &BTreeMap<String, String>) -> ItemEnd 
     ItemEnd::Deduplicated
 }
 
+/// Returns the outcome for an item that becomes a dead letter. `index` is the item's index in its event.
 fn dead_letter(work: &Work, reason: DeadReason, message: String) -> ItemEnd {
     ItemEnd::Dead(Letter {
         index: work.id.index,
@@ -373,6 +377,7 @@ fn dead_letter(work: &Work, reason: DeadReason, message: String) -> ItemEnd {
 }
 
 impl Written {
+    /// Returns the result of a write that gave its items final `outcomes`, so that they need no retry.
     fn finished(ends: Vec<ItemEnd>) -> Self {
         Self {
             ends,
@@ -380,6 +385,7 @@ impl Written {
         }
     }
 
+    /// Returns a result without outcomes, which asks the caller to retry the batch's items one at a time.
     fn one_by_one() -> Self {
         Self {
             singly: true,
@@ -396,6 +402,7 @@ impl Written {
         Self::finished(items.iter().map(end).collect())
     }
 
+    /// Returns the result of a failed write: no item has an outcome, and all are retried after a backoff.
     pub(super) fn not_written(trouble: Trouble) -> Self {
         Self {
             trouble: Some(trouble),
@@ -409,6 +416,7 @@ impl Written {
 }
 
 impl Trouble {
+    /// Creates an error after which all writes of the Ingestor back off (are held).
     pub(super) const fn for_ingestor(reason: HoldReason, message: String) -> Self {
         Self {
             reason,
@@ -418,6 +426,7 @@ impl Trouble {
         }
     }
 
+    /// Converts a failed API call to an error after which writes back off: of one Observation or all, by `scope`.
     pub(super) fn from_failure(reason: HoldReason, scope: Scope, failure: &Failure) -> Self {
         Self {
             reason,

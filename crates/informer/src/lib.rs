@@ -1,5 +1,4 @@
-//! Follows the Kubernetes objects of one kind, and delivers every change. Sources, Destinations and remediation are
-//! built on it.
+//! Follows the Kubernetes objects of one kind and delivers every change, for sources, Destinations and remediation.
 //!
 //! kube-runtime's watcher suits a controller that compares the present state with the wanted one. An informer
 //! suits a controller that must handle every change, also changes that come while it is away. It reads a list
@@ -10,14 +9,14 @@
 //! use base::time::{Clock, SystemClock};
 //! use feed::{Feed, Following, Initial, Progress, Scope, FeedState};
 //! use zen_fabric_informer::Informer;
-//! use resources::objects::{Objects, Which};
+//! use resources::objects::{ObjectReader, ObjectSelector};
 //!
 //! # async fn handle(_: feed::Object) -> Result<(), String> { Ok(()) }
 //! # async fn follow(client: kube::Client, stored: Progress) {
-//! let pods = Which { version: "v1".into(), resource: "pods".into(), ..Which::default() };
+//! let pods = ObjectSelector { version: "v1".into(), resource: "pods".into(), ..ObjectSelector::default() };
 //! let following = Following { initial: Initial::Emit, scope: Scope::Everywhere, deletions: false };
 //! let feed = Feed::new(following, stored);
-//! let mut informer = Informer::new(feed, Objects::own(client, pods));
+//! let mut informer = Informer::new(feed, ObjectReader::own(client, pods));
 //! loop {
 //!     for object in informer.batch(&SystemClock).await {
 //!         handle(object).await.expect("handled");
@@ -60,8 +59,7 @@ use self::shared::Reader;
 use ops::kube::lines::Lines;
 use resources::objects::{Answer, Objects};
 
-/// Follows the Kubernetes objects of one kind. Its [`Feed`] decides what to request from the API server; the
-/// informer sends the requests, and passes the answers to the feed.
+/// Follows the objects of one kind: sends the requests that its [`Feed`] wants, and passes the answers to it.
 pub struct Informer {
     pub feed: Feed,
     objects: Objects,
@@ -92,6 +90,7 @@ impl fmt::Debug for Informer {
 }
 
 impl Informer {
+    /// Creates an informer. `feed` is the list-and-watch state machine, and `client` sends the requests that it wants.
     pub const fn new(feed: Feed, objects: Objects) -> Self {
         Self {
             feed,
@@ -102,8 +101,7 @@ impl Informer {
         }
     }
 
-    /// Lets the informer use the watches of others that follow at least the same objects. It may then also deliver
-    /// objects that its field selectors leave out.
+    /// Lets the informer share watches that cover its objects. It may then deliver more than its field selectors say.
     #[must_use]
     pub fn sharing(self, watches: SharedWatches) -> Self {
         Self {
@@ -112,7 +110,8 @@ impl Informer {
         }
     }
 
-    /// Waits for the next changes of Kubernetes objects. Returns the objects in the order of their changes.
+    /// Waits for the next batch of changed objects, in order. Until the feed (the list-and-watch state machine) has
+    /// one, sends its requests (`ask`), awaits the responses (`next`), and hands them over (`take`) with a jitter.
     pub async fn batch(&mut self, clock: &dyn Clock) -> Vec<Object> {
         loop {
             if let Some(objects) = self.feed.take_batch() {
@@ -142,8 +141,8 @@ impl Informer {
         self.feed.on_append_failed(now(clock), why, rand::random());
     }
 
-    /// Starts the request that the feed wants next, if one is due; for a watch, joins a shared one if possible. Drops a
-    /// request or watch that the feed no longer needs.
+    /// Starts the request that the feed (the list-and-watch state machine) asks for next, if one is due. For a watch,
+    /// joins a shared one if possible. Drops a request or watch that the feed no longer needs.
     pub fn ask(&mut self, now: Instant) {
         self.feed.on_tick(now);
         if !self.feed.needs_open_request() {
@@ -173,7 +172,8 @@ impl Informer {
         }
     }
 
-    /// Passes an answer or a change from the API server to the `Feed`, which decides what to request next.
+    /// Passes a response or watch event from [`Self::next`] to the matching handler of the feed (the list-and-watch
+    /// state machine). `jitter`, from 0 to 1, randomizes the feed's waits before retries.
     pub fn take(&mut self, event: InformerEvent, now: Now, jitter: f64) {
         let feed = &mut self.feed;
         match event {

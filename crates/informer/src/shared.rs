@@ -67,7 +67,8 @@ impl SharedWatches {
         })
     }
 
-    /// Lets other informers read the watch `lines`, which begins after a version.
+    /// Shares a newly opened watch with other informers, and returns its first reader. `lines` is the response stream,
+    /// with the changes `after` that `resourceVersion` of the objects that `client` selects.
     pub(super) fn open(
         &self,
         objects: &Objects,
@@ -99,8 +100,8 @@ impl SharedWatches {
 }
 
 impl Reader {
-    /// Creates a reader at the oldest buffered change. Returns `None` if the watch has ended (its last entry is `None`
-    /// or an error), or has already dropped changes `after` that version.
+    /// Creates a reader for the changes `after` a `resourceVersion`, at the start of the buffer. Returns `None` if some
+    /// of them were evicted already, or if the watch has ended: its last entry is the end marker `None`, or an error.
     fn new(watch: Arc<SharedWatch>, after: Version) -> Option<Self> {
         let buffer = watch.buffer.subscribe();
         let next_index = {
@@ -121,7 +122,8 @@ impl Reader {
         self.watch.opened_at
     }
 
-    /// Waits for the next change. The reader that gets the lock on the stream reads one for all readers. Cancel-safe.
+    /// Waits for the next change. The reader that gets the lock on the stream reads one into the shared buffer, where
+    /// `None` marks the watch's end, and a failure becomes an error event that makes all retry. Cancel-safe.
     pub(super) async fn next(&mut self) -> InformerEvent {
         loop {
             if let Some(event) = self.next_buffered() {
@@ -146,8 +148,8 @@ impl Reader {
         }
     }
 
-    /// Returns the next buffered change that this reader's informer doesn't have yet; `None` if there is none. A reader
-    /// whose next change was dropped from the buffer gets an error that makes it watch anew.
+    /// Returns the next buffered change that is new to this reader; `None` if there is none yet. A buffered `None`
+    /// marks the watch's end. If the reader's next change was evicted, returns an error event that makes it watch anew.
     fn next_buffered(&mut self) -> Option<InformerEvent> {
         let buffer = self.buffer.borrow_and_update();
         loop {
@@ -168,7 +170,7 @@ impl Reader {
 }
 
 impl ChangeBuffer {
-    /// Buffers a change (`None` marks the watch's end), and drops the oldest ones beyond [`MOST_BYTES`].
+    /// Buffers a change (`None` marks the watch's end), and evicts the oldest ones beyond [`MAX_BATCH_BYTES`].
     fn push(&mut self, change: Option<WatchEvent>) {
         self.bytes += size(change.as_ref());
         self.changes.push_back(change);

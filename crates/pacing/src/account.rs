@@ -1,5 +1,4 @@
-//! Keeps the state of each Ingestor over all journals, also while it has no events: its pace, its failed writes,
-//! and the recent failures for its status.
+//! Keeps each Ingestor's rate limit, backoffs and recent failures, over all journals and while it has no events.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -18,7 +17,7 @@ use crate::{
     pace::{Pace, Permission},
 };
 
-/// The account of each Ingestor. One takes about 300 bytes, and is removed together with its Ingestor.
+/// The write state of each Ingestor. One takes about 300 bytes, and is removed together with its Ingestor.
 #[derive(Debug, Default)]
 pub struct Accounts {
     by_uid: Mutex<HashMap<IngestorUid, Arc<Account>>>,
@@ -50,15 +49,11 @@ pub struct Ledger {
     pub pace: Pace,
     /// Observations of the Ingestor that have to wait after failed writes: some of them, or all.
     pub holds: Holds,
-    /// How often writes have worked again after all had failed. The Ingestor has a queue for each journal, and each
-    /// that sees this number rise tries its own writes again.
+    /// How often a backoff of all writes has ended. Each queue that sees this rise tries its own writes again.
     pub freed: u64,
-    /// Journals from which no more events of the Ingestor are read for now, because too many already wait after
-    /// failed writes. Until that changes, the Ingestor's other Observations have to wait, too.
+    /// Journals whose reading has stopped for all Observations, since too many events wait behind failed writes.
     pub crowded: BTreeSet<LogId>,
-    /// Last failure of an expression in the Ingestor's spec.
     pub expression: Option<RecentFailure>,
-    /// Last dead letter of the Ingestor.
     pub letter: Option<RecentFailure>,
     /// For each journal, when the oldest event that is being processed was accepted.
     pub fronts: BTreeMap<LogId, Millis>,
@@ -69,8 +64,7 @@ pub struct Ledger {
 pub struct RecentFailure {
     /// When an event of the Ingestor couldn't be processed, and why.
     pub at_and_why: (Millis, String),
-    /// Digest of the Ingestor's settings under which the failed event was accepted, if known. Once the Ingestor has
-    /// other settings, the problem counts as solved.
+    /// Digest of the spec under which the event was accepted, if known. With another spec, the failure is solved.
     pub spec: Option<SpecDigest>,
 }
 
@@ -81,8 +75,7 @@ pub struct WriteSummary {
     pub held: usize,
     /// Ingestors whose events wait for something other than this core: they are paused, at their pace, or held.
     pub idle: Vec<IngestorUid>,
-    /// When the oldest event was accepted that only waits until this core gets to it. Events of Ingestors in
-    /// `idle`, or with a failed write, don't count, since they may wait for something else.
+    /// When the oldest event was accepted, among Ingestors that aren't `blocked` and have no failed write.
     pub front: Option<Millis>,
 }
 
@@ -95,13 +88,13 @@ impl Accounts {
         self.by_uid.lock().get(uid).cloned()
     }
 
-    /// Removes the account of an Ingestor that is gone and has no work.
+    /// Removes the state of an Ingestor that is gone and has no work.
     pub fn close(&self, uid: &IngestorUid) {
         self.by_uid.lock().remove(uid);
     }
 
-    /// Summarises these Ingestors for metrics: how many have writes `held` after failures, which can't write now
-    /// (`idle`), and when the oldest event of those without any hold or wait was accepted (`front`).
+    /// Summarises these Ingestors for metrics. Counts those with any backoff (`held`). Lists those that can't write now
+    /// (`blocked`). Finds the oldest event of those that have no backoff and can write (`oldest_due_at`).
     pub fn summary<'a>(
         &self,
         ingestors: impl IntoIterator<Item = &'a IngestorUid>,
@@ -127,6 +120,7 @@ impl Accounts {
 }
 
 impl Account {
+    /// Counts one write of the Ingestor as in flight, until the returned guard is dropped.
     #[must_use]
     pub fn begin_write(self: &Arc<Self>) -> Writing {
         self.writes_in_flight.fetch_add(1, Ordering::Relaxed);
@@ -139,7 +133,7 @@ impl Account {
         self.writes_in_flight.load(Ordering::Relaxed)
     }
 
-    /// Locks the ledger. The guard must not be held across an await.
+    /// Locks the state. The guard must not be held across an await.
     pub fn lock(&self) -> MutexGuard<'_, Ledger> {
         self.ledger.lock()
     }

@@ -1,8 +1,7 @@
 //! Decides which writes wait after a failure, and how long. It does no I/O: time and randomness are passed in.
 //!
-//! A failure that names one object holds its name. When several names fail and none succeeds in
-//! between, it isn't the objects: the Ingestor is held. A held Ingestor tries one write when its
-//! wait is over, of a name that failed least; what succeeds sets it free.
+//! A hold is a backoff. A failure of one object holds its name. If several names fail with no success between, the
+//! Ingestor is held. After its wait, it tries the name that failed least, and a success ends the hold.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,8 +13,7 @@ use base::with_names;
 /// Wait after the first failed write. It doubles with each further one, up to [`HoldReason::longest_wait`].
 const FIRST_WAIT: Duration = Duration::from_millis(100);
 
-/// Number of Observation names whose writes fail, with no success in between, after which all writes of the
-/// Ingestor wait: one is bad luck, two may be a coincidence.
+/// Number of Observations that fail in a row before all writes of the Ingestor wait. Two may be a coincidence.
 const NAMES_TO_HOLD_ALL: usize = 3;
 
 /// Longest wait that the API server may ask for, so that a mistaken header can't stop an Ingestor for a day.
@@ -40,8 +38,7 @@ with_names! {
         KindMissing = "kind-missing",
         /// 409 for another reason than that the Observation exists already or has changed meanwhile.
         Conflict = "conflict",
-        /// 400, 413 or 422, even for a minimal Observation that was sent as a test: an admission policy or an older
-        /// CRD refuses it.
+        /// 400, 413 or 422, even for a minimal Observation in a dry run: an admission policy or older CRD refuses it.
         Policy = "policy",
         /// 429: the API server asks for fewer requests.
         Throttled = "throttled",
@@ -59,7 +56,7 @@ with_names! {
 }
 
 impl HoldReason {
-    /// Returns whether the API server is overloaded or can't be reached, whatever was written.
+    /// Returns whether this reason for a backoff (hold) is an overloaded or unreachable API server, not the object.
     #[must_use]
     pub const fn is_load(self) -> bool {
         match self {
@@ -127,22 +124,21 @@ pub struct Failed<'a> {
 }
 
 impl Hold {
-    /// Returns whether people should know of this pause of writes after a failure. A cause that ends by itself is
-    /// reported only when it lasts, so that a status doesn't change with every hiccup of the API server.
+    /// Returns whether to report this hold. A transient cause must last first, so that statuses don't flap.
     #[must_use]
     pub const fn is_worth_telling(&self) -> bool {
         self.attempts >= 3 || !self.reason.heals()
     }
 
-    /// Returns the hold that follows a failed write: one attempt more than `previous`, and the backoff for that count.
+    /// Returns the hold (backoff) after a failed write: one attempt more than `previous`, and the wait for that count.
     fn after_failure(
         previous: Option<&Self>,
         now: Instant,
         failed: Failed<'_>,
         jitter: f64,
     ) -> Self {
-        // The count restarts when a transient failure follows a lasting one, or the reverse. A restarted API server may
-        // refuse the first request before it has loaded the roles; its outage must not make that a 30 s wait.
+        // The count restarts when a transient failure (one that `heals`) follows a lasting one, or the reverse. A
+        // restarted API server may refuse a request before it has loaded the roles; that must not cause a 30 s wait.
         let same_kind = previous.filter(|hold| hold.reason.heals() == failed.reason.heals());
         let attempts = same_kind.map_or(0, |hold| hold.attempts).saturating_add(1);
         let wait = backoff(attempts, failed.reason.longest_wait(), jitter);
@@ -168,8 +164,8 @@ pub fn backoff(attempts: u32, max_wait: Duration, jitter: f64) -> Duration {
 }
 
 impl Holds {
-    /// Holds the Observation `name` after a failure that may concern it alone. If too many fail, holds the whole
-    /// Ingestor, and returns that hold if it is new.
+    /// Records a failed write of the Observation `name`, and backs off (holds) its writes. If too many Observations
+    /// fail, backs off the whole Ingestor, and returns that backoff if it is new.
     pub fn name_failed(
         &mut self,
         now: Instant,
@@ -191,8 +187,8 @@ impl Holds {
         self.ingestor_failed(now, failed, jitter)
     }
 
-    /// Holds all writes of the Ingestor after a failure, and returns the hold if there was none before. A failure
-    /// during a running hold doesn't extend it, so concurrent writes that fail together count as one attempt.
+    /// Backs off (holds) all writes of the Ingestor after a failure, and returns the backoff if it is new. A failure
+    /// during the wait doesn't extend it, so concurrent writes that fail together count as one attempt.
     pub fn ingestor_failed(
         &mut self,
         now: Instant,
@@ -204,6 +200,7 @@ impl Holds {
         if current.is_none_or(|hold| hold.until <= now) {
             self.ingestor_hold = Some(Hold::after_failure(current, now, failed, jitter));
         }
+        // The set only serves to trigger this backoff.
         self.failed_in_a_row.clear();
         self.ingestor_hold.as_ref().filter(|_| is_new)
     }
@@ -223,13 +220,13 @@ impl Holds {
         ingestor_until.max(name_until).filter(|until| *until > now)
     }
 
-    /// Returns how many writes of the Observation `name` have failed in a row. A held Ingestor first tries the one with
-    /// the fewest, so that a few bad ones can't stop it.
+    /// Returns how many writes of the Observation `name` have failed in a row. Trial writes choose the lowest.
     #[must_use]
     pub fn failure_count(&self, name: &str) -> u32 {
         self.name_holds.get(name).map_or(0, |hold| hold.attempts)
     }
 
+    /// Forgets the backoff of the Observation with the fewest failed writes, to bound the memory.
     fn evict_least_failed(&mut self) {
         let least_failed = self.name_holds.iter().min_by_key(|(_, hold)| hold.attempts);
         if let Some(name) = least_failed.map(|(name, _)| name.clone()) {

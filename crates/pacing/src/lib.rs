@@ -1,7 +1,6 @@
 //! Limits how fast the engine writes to the API server, and decides which writes wait after a failure.
 //!
-//! `pace`, `hold` and `storage` are pure, with time and randomness passed in; `limiter` hands out the places of
-//! calls that are under way.
+//! `pace`, `hold` and `storage` are pure: time and randomness are passed in. `limiter` hands out permits for calls.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 

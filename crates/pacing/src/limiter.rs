@@ -1,10 +1,8 @@
-//! Limits how many writes to the API server are under way at once, to what the server bears. Writes begin in the
-//! order in which they were requested.
+//! Limits concurrent writes to what the API server bears. Writes begin in the order of their requests.
 //!
-//! Each queue waits with one request at a time, so the order of arrival is a round over the
-//! Ingestors that have work: a busy one can't crowd out a quiet one. An Ingestor whose calls hang
-//! can't either. It has at most `SHARE_FACTOR` times as many writes under way as it leaves places free,
-//! and once it is held, it tries again from a separate pool.
+//! Each queue waits with one request at a time, so the order of arrival is a round over the Ingestors that have work: a
+//! busy one can't crowd out a quiet one. An Ingestor whose calls hang can't either. It has at most `SHARE_FACTOR` times
+//! as many writes under way as it leaves places free, and once it is held, it tries again from a separate pool.
 
 use std::{sync::Arc, time::Instant};
 
@@ -19,9 +17,8 @@ use crate::pace::{Signal, Width};
 /// Ingestor gets 72, and two get 40 each. So another Ingestor can always begin a write at once.
 const SHARE_FACTOR: usize = 4;
 
-/// Maximum number of trial writes under way, which test whether writes of a failing Ingestor work again. There are
-/// several, so that a few without an answer don't delay the trials of other Ingestors. Even all of them, in
-/// addition to the [least number of usual writes](Width), are no burden for the API server.
+/// Maximum number of trial writes in flight. Several, so that a few without an answer don't delay those of other
+/// Ingestors. Even on top of the [least number of usual writes](ConcurrencyLimit), they don't burden the API server.
 const MAX_PROBES: usize = 8;
 
 #[derive(Debug)]
@@ -35,7 +32,7 @@ pub struct Limiter {
 #[derive(Debug)]
 struct State {
     adaptive_limit: Width,
-    /// How many writes may be under way at once: the number of permits, free or in use, without `surplus`.
+    /// How many writes may be under way at once: the number of permits, free or in use, without those to revoke.
     limit: usize,
     /// Number of permits in use that are too many since `limit` has shrunk. They are destroyed when their writes end.
     surplus: usize,
@@ -60,7 +57,8 @@ impl Permit {
 }
 
 impl Limiter {
-    /// Creates a limiter that begins with [`Width::new`], and adapts to how fast the server answers.
+    /// Creates a limiter of concurrent API writes, which adapts to how fast the server answers. Trial writes (probes)
+    /// of failing Ingestors have a pool of their own.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
         let width = Width::new();
@@ -137,7 +135,7 @@ impl Limiter {
         let grow = limit.saturating_sub(state.limit);
         let shrink = state.limit.saturating_sub(limit);
         state.limit = limit;
-        // Permits in use can't be revoked. `surplus` counts those to destroy on return; growth cancels that first.
+        // Permits in use can be revoked only when they return. Growth cancels such pending revocations first.
         let kept_surplus = grow.min(state.surplus);
         state.surplus -= kept_surplus;
         self.permits.add_permits(grow - kept_surplus);

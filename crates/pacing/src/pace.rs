@@ -1,12 +1,10 @@
 //! Computes how fast writes to the API server may go. It does no I/O: the time is passed in.
 //!
-//! Two paces meet. [`Pace`] is what an Ingestor's owner allows (`maxPerMinute`); [`Width`] is what
-//! the API server bears: how many writes may be under way at once, over all Ingestors.
+//! [`Pace`] is what an Ingestor's owner allows (`maxPerMinute`). [`ConcurrencyLimit`] is what the API server bears.
 
 use std::time::{Duration, Instant};
 
-/// Limits an Ingestor's writes to its `maxPerMinute` by a token bucket (GCRA): one second's worth may come at once,
-/// never less than one write.
+/// Enforces `maxPerMinute` by a token bucket (GCRA). A burst is one second's worth, and at least one write.
 #[derive(Clone, Debug, Default)]
 pub struct Pace {
     per_minute: Option<u32>,
@@ -27,8 +25,8 @@ pub enum Permission {
 const MINUTE: Duration = Duration::from_mins(1);
 
 impl Pace {
-    /// Takes over `maxPerMinute` from the Ingestor's current spec; `None`: no limit. Returns whether it has
-    /// changed. If so, the token bucket, from which each write takes a token, is full again.
+    /// Sets the rate limit to an Ingestor's `maxPerMinute`; `None`: no limit. Returns whether it has changed. A change
+    /// refills the token bucket, which `bucket_full_at = None` stands for.
     pub fn set(&mut self, per_minute: Option<u32>) -> bool {
         let changed = self.per_minute != per_minute;
         if changed {
@@ -70,8 +68,8 @@ impl Pace {
         }
     }
 
-    /// Returns how many writes `maxPerMinute` allows from `now` on within `span`, at most `max_writes`. So the core
-    /// fetches no more events than it can write soon.
+    /// Returns how many writes the rate limit allows within `span`, at most `max_writes`, so that no more events are
+    /// fetched than can be written soon. The token bucket (GCRA) is measured in time: a token is one `interval`.
     #[must_use]
     pub fn within(&self, now: Instant, span: Duration, max_writes: u32) -> u32 {
         let Some(per_minute) = self.per_minute.filter(|n| *n > 0) else {
@@ -119,8 +117,7 @@ impl Width {
     const INITIAL: f64 = 32.0;
     /// Minimum number of writes at once: enough to notice the API server's recovery on several connections.
     const MIN: f64 = 4.0;
-    /// Maximum number of writes at once. An API server serves at most 200 mutating requests at once by default
-    /// (`--max-mutating-requests-inflight`); others need some too.
+    /// Leaves room for others in an API server's default `--max-mutating-requests-inflight` of 200.
     const MAX: f64 = 128.0;
     /// Mean response time of the API server, in seconds, above which more writes at once only make all wait longer.
     /// A write takes 5 to 20 ms on an idle server, and a request that arrives alone must be visible within 50 ms.
@@ -132,6 +129,7 @@ impl Width {
     /// Weight of one answer in the mean response time: about the last 20 answers count.
     const WEIGHT: f64 = 0.05;
 
+    /// Creates the limit of concurrent API writes at its initial value, with no latency measured yet.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -162,8 +160,8 @@ impl Width {
                 if mean > Self::SLOW_SECS {
                     self.shrink(now, Self::SLOW_FACTOR, Duration::from_secs_f64(mean));
                 } else if in_use.saturating_mul(4) >= self.get().saturating_mul(3) {
-                    // The limit grows only while three quarters of it are used. A single Ingestor can reach that: its
-                    // share is four fifths, or three writes at the minimum of four.
+                    // Grow only while at least three quarters of the limit are in use. One busy Ingestor suffices: it
+                    // may use four fifths, or three of four at the minimum.
                     self.limit = (self.limit + 1.0 / self.limit).min(Self::MAX);
                 }
             }
@@ -179,6 +177,7 @@ impl Width {
         self.get()
     }
 
+    /// Decreases the limit of concurrent writes by `factor` (AIMD), at most once per `cooldown`.
     fn shrink(&mut self, now: Instant, factor: f64, cooldown: Duration) {
         if self.next_shrink_at.is_none_or(|until| until <= now) {
             self.limit = (self.limit * factor).max(Self::MIN);

@@ -1,5 +1,4 @@
-//! Decides whose events wait when many Observations are stored, so that these can't fill the cluster's etcd. It does
-//! no I/O: the API server's counts and the time are passed in.
+//! Decides whose events wait when many Observations are stored, so that they can't fill etcd. It does no I/O.
 //!
 //! Below the limit nobody waits. From there on, a tenth of the limit is left for those who have few: a namespace may
 //! hold ten times as many Observations as are still free of that. The larger ones stop first, and all together
@@ -16,8 +15,7 @@ const RESERVE_DIVISOR: u64 = 10;
 /// Interval at which stored Observations are counted while their limit is far.
 const COUNT_EVERY: Duration = Duration::from_mins(1);
 
-/// Interval at which they are counted at the limit, or when a tenth of the free room was used since the last count:
-/// other cores may have used as much.
+/// Interval at the limit, or once this core has used a tenth of the free room: other cores may have, too.
 const COUNT_AT_LIMIT_EVERY: Duration = Duration::from_secs(5);
 
 /// Limit of stored Observations, with their number in the cluster and in single namespaces.
@@ -43,8 +41,8 @@ impl Count {
         self.stored.saturating_add(self.created_since)
     }
 
-    /// Returns whether the Observations must be counted again, and if so marks the count as begun. Counts are more
-    /// frequent once those created since the last one reach a tenth of the room left below `allowed`.
+    /// Returns whether to ask the API server for a new count, and if so prepares for its answer. The count stays due
+    /// until that answer is recorded. The interval is short once this core has used a tenth of the room below `limit`.
     fn begin_count_if_due(&mut self, allowed: u64, now: Instant) -> bool {
         let free = allowed.saturating_sub(self.sum());
         let interval = if self.created_since.saturating_mul(RESERVE_DIVISOR) >= free {
@@ -64,6 +62,7 @@ impl Count {
 }
 
 impl StorageLimit {
+    /// Creates the limit on the number of Observations in the cluster, before any are counted.
     pub fn new(max: u64) -> Self {
         Self {
             max,
@@ -92,15 +91,16 @@ impl StorageLimit {
         self.is_near_limit() && !self.namespaces.contains_key(namespace)
     }
 
-    /// Returns how many Observations one namespace may hold now: ten times the room left below 110 % of the limit.
+    /// Returns how many Observations a namespace may hold now: ten times the room below the hard limit (110 %). The
+    /// quota equals the limit when that is reached, and then falls to 0, so that the largest namespaces stop first.
     const fn namespace_share(&self) -> u64 {
         let hard_limit = self.max.saturating_add(self.max / RESERVE_DIVISOR);
         let free = hard_limit.saturating_sub(self.stored());
         free.saturating_mul(RESERVE_DIVISOR)
     }
 
-    /// Returns whether the events of a namespace have to wait. Below the limit that is never so, since the share is
-    /// larger than the limit there. A namespace that wasn't counted yet waits only if no room is left at all.
+    /// Returns whether a namespace has reached its quota of Observations, which applies only near the cluster's limit.
+    /// Begins to track a new namespace, as empty until it is counted.
     pub fn holds_back(&mut self, namespace: &str) -> bool {
         if !self.is_near_limit() {
             return false;
@@ -109,7 +109,6 @@ impl StorageLimit {
         count.sum() >= self.namespace_share()
     }
 
-    /// Adds an Observation that this core has created.
     pub fn record_created(&mut self, namespace: &str) {
         self.total.created_since += 1;
         if let Some(count) = self.namespaces.get_mut(namespace) {
@@ -117,11 +116,11 @@ impl StorageLimit {
         }
     }
 
-    /// Returns the namespaces whose Observations are to be counted now; `None` stands for the whole cluster.
+    /// Begins the counts of Observations that are due, and returns their namespaces; `None` is the whole cluster.
     pub fn due_for_count(&mut self, now: Instant) -> Vec<Option<String>> {
         let cluster = self.total.begin_count_if_due(self.max, now).then_some(None);
         let share = self.namespace_share();
-        // With a share of 0 every namespace waits, so none needs counting.
+        // With a quota of 0 every namespace is over it, so none needs counting.
         let namespaces = self.namespaces.iter_mut().filter(|_| share > 0);
         let namespaces = namespaces.filter_map(|(name, count)| {
             count
@@ -131,8 +130,7 @@ impl StorageLimit {
         cluster.into_iter().chain(namespaces).collect()
     }
 
-    /// Records the API server's count of Observations in a namespace, or with `None` in the cluster. Forgets the
-    /// namespaces' counts once the limit is no longer near.
+    /// Records a count of a namespace, or with `None` of the cluster. Far from the limit, forgets all namespaces.
     pub fn record_count(&mut self, now: Instant, namespace: Option<&str>, stored: u64) {
         let count = match namespace {
             None => Some(&mut self.total),

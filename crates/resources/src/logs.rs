@@ -13,12 +13,10 @@ use ops::kube::{
     lines::Lines,
 };
 
-/// How long to wait for the beginning of a log. Servers answer only once there is a first line, so a log without
-/// lines is requested again and again.
+/// How long to wait for a log's first line. Servers don't answer before it, so an empty log is requested again.
 const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The longest line, in bytes; a longer one is cut. Each log that is open may have one in memory, so that 500 logs
-/// take 128 MiB at most.
+/// Longer lines are cut. Each open log may have one line in memory, so 500 logs take 128 MiB at most.
 const MAX_LINE_BYTES: usize = 256 * 1024;
 
 /// Reads the logs of a namespace's containers as an impersonated user, such as a service account of it.
@@ -39,8 +37,7 @@ impl std::fmt::Debug for Logs {
 }
 
 impl Logs {
-    /// Creates a reader of container logs with the rights of the first of `users` who may read them. `client`
-    /// needs the right to impersonate them.
+    /// Creates a reader of container logs. `client` impersonates the first of the users who may read them.
     #[must_use]
     pub const fn new(client: Client, namespace: String, users: Vec<String>) -> Self {
         Self {
@@ -72,7 +69,8 @@ impl Logs {
         uri
     }
 
-    /// Sends a request for a log, and waits for the response's head. A timeout means that the log has no line yet.
+    /// Requests a container's log, and waits for the response's head. The errors: no line yet (`Quiet`, a timeout), no
+    /// right (`Denied`), no such log (`Nothing`), or a failed request (`Lost`).
     async fn request_log(&self, uri: String) -> Result<http::Response<Body>, LogError> {
         let call = Call::new(Verb::Get, "pods/log", uri);
         let answer = call::begin(&self.client, &call, &self.users);
@@ -87,7 +85,7 @@ impl Logs {
         }
     }
 
-    /// Begins to read a container's log.
+    /// Opens a container's log as a stream of lines. Lines longer than `MAX_LINE_BYTES` are truncated.
     ///
     /// # Errors
     /// The log has no line yet, the user may not read it, or the API server gives no usable answer.
@@ -95,7 +93,8 @@ impl Logs {
         let answer = self.request_log(self.stream_uri(&log)).await?;
         let lines = Lines::new(answer.into_body()).cut_at(MAX_LINE_BYTES);
         // A followed log may break off in mid-line. Its unterminated last line is dropped, and read again later.
-        Ok(lines.with_rest(!log.follow))
+        let keep_unterminated_line = !log.follow;
+        Ok(lines.with_rest(keep_unterminated_line))
     }
 
     /// Checks whether the impersonated user may read a container's log. Fails as [`Self::open`] does.

@@ -58,7 +58,6 @@ impl std::fmt::Debug for Objects {
 }
 
 impl Which {
-    /// Returns the API path of the group and version.
     fn group_version_path(&self) -> String {
         if self.group.is_empty() {
             format!("/api/{}", self.version)
@@ -67,6 +66,7 @@ impl Which {
         }
     }
 
+    /// Returns the API path of the collection, such as `/api/v1/namespaces/demo/pods`.
     fn path(&self) -> String {
         let (prefix, resource) = (self.group_version_path(), &self.resource);
         match &self.namespace {
@@ -75,7 +75,8 @@ impl Which {
         }
     }
 
-    /// Returns the URL's path and query for the API request that `ask` describes, such as a list or a watch.
+    /// Returns the percent-encoded path and query for a request: the current version (`Look`), discovery (`Find`), a
+    /// page of a list, a page of a list at an earlier version (`Past`), or a watch.
     fn uri(&self, ask: &Ask) -> String {
         let mut uri = self.path();
         let mut add = |name: &str, value: &str| {
@@ -128,8 +129,7 @@ impl Which {
 }
 
 impl Objects {
-    /// Creates a reader for the objects `which`, with the rights of the first of `users` who may read them. `client`
-    /// needs the right to impersonate them.
+    /// Creates a reader of the selected objects. `client` impersonates the first of the users who may read them.
     #[must_use]
     pub const fn new(client: Client, which: Which, users: Vec<String>) -> Self {
         Self {
@@ -139,7 +139,7 @@ impl Objects {
         }
     }
 
-    /// Creates a reader for the objects `which`, with the rights of this process itself.
+    /// Creates a reader of the selected objects, with the rights of this process itself.
     #[must_use]
     pub const fn own(client: Client, which: Which) -> Self {
         Self::new(client, which, Vec::new())
@@ -165,8 +165,8 @@ impl Objects {
         self.send_request(&ask).await.unwrap_or_else(Answer::Failed)
     }
 
-    /// Sends a list, watch or discovery (`Find`) request within [`TIME_LIMIT`], and parses the response. The body of an
-    /// accepted watch is returned unread, as a stream of lines.
+    /// Sends a request within [`TIME_LIMIT`], and parses the response. `Look` gets the current version, `Page` and
+    /// `Past` a page of the current or an earlier list, and `Find` discovery. A watch's body is returned unread.
     async fn send_request(&self, ask: &Ask) -> Result<Answer, Failure> {
         let call = Call::new(Verb::List, self.which.resource.clone(), self.which.uri(ask));
         // Discovery isn't impersonated: it reveals no secret, and the user may lack the right to it.
@@ -198,6 +198,7 @@ impl Objects {
     }
 }
 
+/// Converts a call's error to `Lost`, the failure that is retried, with the server's `Retry-After` as the wait.
 fn transient_failure(cause: &Cause) -> Failure {
     Failure::Lost {
         message: cause.to_string(),
@@ -205,8 +206,8 @@ fn transient_failure(cause: &Cause) -> Failure {
     }
 }
 
-/// Returns what an API server's error status means for the request `ask`. Some are useful answers, such as 404 to
-/// the question whether a kind exists.
+/// Maps an error status to a failure: an expired version (`Forgotten`), a missing right (`Denied`), a bad request
+/// (`Refused`), or a transient one. A 404 to discovery (`Find`) is a valid answer: the kind doesn't exist.
 fn interpret_error(
     ask: &Ask,
     status: StatusCode,

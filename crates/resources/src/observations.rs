@@ -1,5 +1,4 @@
-//! Reads and writes Observations, and reads the namespaces and Ingestors that they belong to. Writes use strict
-//! field validation, and single objects are read from a quorum.
+//! Reads (by quorum) and writes (with strict validation) Observations, and reads their namespaces and Ingestors.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +20,6 @@ use ops::kube::{
     failure::{Failure, Verb},
 };
 
-/// Reads and writes Observations.
 #[derive(Clone)]
 pub struct Observations {
     client: Client,
@@ -72,7 +70,6 @@ pub struct AgingSpec {
     pub applied: Vec<Applied>,
 }
 
-/// One page of a list of Observations.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Page {
     pub items: Vec<Aging>,
@@ -166,7 +163,8 @@ impl Observations {
         self.selected(None, "", limit, token).await
     }
 
-    /// Reads a page as [`Self::page`] does, of a namespace and with a `query` such as `&labelSelector=a%3Db`.
+    /// Lists one page of the Observations that `namespace` (`None`: all) and a `query` such as `&labelSelector=a%3Db`
+    /// select. The page includes the API server's time.
     pub async fn selected(
         &self,
         namespace: Option<&str>,

@@ -1,9 +1,8 @@
 //! Writes the statuses of objects, which no other code does. A replica always names itself as the owner, and writes
 //! only to the version of the object that it has read.
 //!
-//! A merge patch without `owner` would keep the stored owner, and so pass the fence in that owner's
-//! name. A patch without a version could overwrite what a later owner has written. So both are
-//! parameters here, and nothing else in the program names the subresource.
+//! A merge patch without `owner` would pass the fence in the stored owner's name. A patch without a version could
+//! overwrite a later owner's write. So both are parameters here, and no other code names the subresource.
 
 use bytes::Bytes;
 use kube::{Client, Resource, core::ObjectMeta};
@@ -45,8 +44,7 @@ impl Target {
     }
 }
 
-/// Replaces the status of an Ingestor, if the Ingestor still has the `resourceVersion` that was read. The new
-/// status names `owner`, the replica that writes it.
+/// Replaces an Ingestor's status in the name of the replica `owner`, at the `resourceVersion` that was read.
 ///
 /// # Errors
 /// The API server refuses the write: with 409 if the Ingestor was changed meanwhile, and with 422 or 403 if a later
@@ -60,9 +58,8 @@ pub async fn write(
     send(client, target, &patch(target, owner, status)).await
 }
 
-/// Replaces an Ingestor's backlog and its list of gateways with waiting events, for a user who gives up the events
-/// of a lost gateway. The status still names the replica that wrote it last (`owner`). Another replica can't make
-/// this call, because the admission policy lets a replica write only a status that names itself.
+/// Writes the backlog that remains after a user has abandoned the events of a lost gateway. `status.owner` is left as
+/// it is. So only users can make this call: the admission policy lets a core write only a status that names that core.
 ///
 /// # Errors
 /// The API server refuses the write, with 409 if the Ingestor was changed meanwhile. Nothing is changed then.
@@ -95,18 +92,19 @@ where
     send(client, target, &versioned_patch(target, status)).await
 }
 
-/// Replaces a status as [`replace`] does. If the object has changed meanwhile, returns its current version instead.
+/// Replaces the status `before` by `after`, in the name of the core `owner`. After a conflict (409), writes nothing and
+/// returns the current object.
 pub async fn replace_or_get<K, S>(
     client: &Client,
     target: &Target,
     owner: &Owner,
-    statuses: (Option<&S>, &S),
+    (before, after): (Option<&S>, &S),
 ) -> Result<K, Failure>
 where
     K: Resource<DynamicType = ()> + DeserializeOwned,
     S: Serialize,
 {
-    match replace(client, target, owner, statuses).await {
+    match replace(client, target, owner, (before, after)).await {
         Err(failure) if failure.cause.code() == Some(409) => {
             call::get(client, Some(&target.namespace), &target.name).await
         }
@@ -148,8 +146,8 @@ fn non_empty<T>(items: &[T]) -> Option<&[T]> {
     (!items.is_empty()).then_some(items)
 }
 
-/// Returns `status.source`, the progress in following objects or logs, for a merge patch. Absent fields are `null`,
-/// because the patch would otherwise keep their old values.
+/// Returns `status.source`, the progress in objects or logs, for a merge patch. Absent fields are `null`, so that the
+/// patch removes them. `of` is the settings' digest, `log` the journal's id, and `seen` counts versions or lines.
 fn source_patch(source: &Followed) -> Value {
     json!({
         "of": source.of,

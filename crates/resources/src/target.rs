@@ -1,5 +1,4 @@
-//! Reads, patches and deletes the object that a remediation changes, also on trial, with the rights that the
-//! remediation's namespace has been given.
+//! Reads, patches and deletes a remediation's target, also as a dry run, with the rights of its namespace.
 
 use kube::Client;
 use serde_json::{Value, json};
@@ -13,15 +12,12 @@ use ops::kube::{
     failure::{Cause, Failure, Verb},
 };
 
-/// Name of the service account that remediations use to change objects. Each namespace has its own, and its rights
-/// decide what remediations may change there.
+/// Service account of a namespace's remediations. Its rights decide what they may change there.
 pub const ACCOUNT: &str = "zen-remediator";
 
-/// Number of Jobs in a page of a list.
 const PAGE_SIZE: usize = 500;
 
-/// Changes objects with the rights of a namespace's remediations: there those of its service account
-/// `zen-remediator`, and elsewhere those of an account in the core's namespace.
+/// Changes objects as a namespace's `zen-remediator`, or elsewhere as an account in the core's namespace.
 #[derive(Clone)]
 pub struct Remediator {
     client: Client,
@@ -50,6 +46,8 @@ impl std::fmt::Debug for Remediator {
 }
 
 impl Remediator {
+    /// Creates a client that changes objects as the remediator of `namespace`. `core_account` is this core's service
+    /// account. Without it, only the account in `namespace` is impersonated, also for objects elsewhere.
     #[must_use]
     pub const fn new(client: Client, namespace: String, core: Option<CoreAccount>) -> Self {
         Self {
@@ -97,7 +95,8 @@ impl Remediator {
         }))
     }
 
-    /// Returns the API path and title of a `CronJob` or `Job` in this namespace. An empty `name` gives the collection.
+    /// Returns a reference to `jobs` or `cronjobs` (API group `batch`) in this namespace: to the object `name`, or with
+    /// an empty `name` to the collection. No call is made.
     #[must_use]
     pub fn batch(&self, resource: &str, name: &str) -> Found {
         let namespace = &self.namespace;
@@ -111,7 +110,7 @@ impl Remediator {
         }
     }
 
-    /// Creates a Job in the remediator's own namespace. Fails with 409 if there is one of this name.
+    /// Starts a Job by creating it in the remediator's namespace. Fails with 409 if there is one of this name.
     pub async fn start(&self, name: &str, job: &Value) -> Result<(), Failure> {
         let title = self.batch("jobs", name).title;
         let jobs = self.batch("jobs", "");
@@ -120,8 +119,7 @@ impl Remediator {
         self.send(&jobs, call).await.map(drop)
     }
 
-    /// Counts the unfinished Jobs of a `RemediationRule`, page by page. The field selector already leaves out Jobs with
-    /// `completions` successful Pods.
+    /// Counts a `RemediationRule`'s unfinished Jobs. The selector excludes those with `completions` successful Pods.
     pub async fn unfinished(&self, rule: &str, completions: u64) -> Result<usize, Failure> {
         let jobs = self.batch("jobs", "");
         let label = RULE_LABEL.replace('/', "%2F");
@@ -150,8 +148,7 @@ impl Remediator {
         self.send(found, call).await
     }
 
-    /// Merges `patch` into the object that a remediation changes, and returns the result. If `is_dry_run` is set, the
-    /// API server stores nothing.
+    /// Applies a merge patch to a remediation's target, and returns the result. A dry run stores nothing.
     ///
     /// # Errors
     /// The API server refuses the patch, with 409 if the object has changed since it was read.
@@ -170,8 +167,7 @@ impl Remediator {
         self.send(found, call).await
     }
 
-    /// Deletes the object that a remediation changes if it still has this UID. If `is_dry_run` is set, the API server
-    /// only checks whether that is allowed.
+    /// Deletes a remediation's target if it still has this UID. A dry run only checks whether that is allowed.
     ///
     /// # Errors
     /// The API server refuses the deletion, with 404 if the object is gone, and 409 if another one has its name.
@@ -186,8 +182,8 @@ impl Remediator {
         self.send(found, call).await.map(drop)
     }
 
-    /// Sends a call as the namespace's `zen-remediator`, and parses the JSON response. For an object outside of the
-    /// namespace, its account in the core's namespace is tried first.
+    /// Sends a call as the service account `zen-remediator` of this namespace, and parses the JSON response. For a
+    /// target elsewhere, first impersonates the account `zen-remediator.NAMESPACE` in the core's namespace.
     async fn send(&self, found: &Found, call: Call) -> Result<Value, Failure> {
         let (verb, object) = (call.verb, call.object.clone());
         let is_own_namespace = found.namespace.as_ref() == Some(&self.namespace);

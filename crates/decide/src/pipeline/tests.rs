@@ -398,8 +398,7 @@ fn details_shrink_with_item_count() {
     assert!(cut["small"] == 1 && !cut.contains_key("large"), "{cut:?}");
 }
 
-/// A JSON event gives the same Observation if it is sent as a form with the only field `payload`, as GitHub and
-/// Slack do.
+/// A JSON event gives the same Observation in a form with the only field `payload`, as GitHub and Slack send it.
 #[test]
 fn json_and_form_give_same_event() {
     let mapping = json!({ "normalize": {
@@ -682,8 +681,7 @@ fn every_example_compiles() {
     assert!(found >= 6, "{found}");
 }
 
-/// The same event gives the same Observation in every process, on every machine. Another process has made the
-/// expected digest.
+/// An event gives the same Observation in every process and on every machine: another process made the digest.
 #[test]
 fn decision_is_deterministic() {
     let mapping = json!({

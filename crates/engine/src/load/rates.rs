@@ -13,8 +13,7 @@ const SMOOTHING: Duration = Duration::from_secs(30);
 /// Maximum time between two reports of the buckets' loads to the `coordination` crate.
 const REPORT_EVERY: Duration = Duration::from_secs(30);
 
-/// Load of each bucket: its events a second, smoothed; never below the number of the bucket's Ingestors, so
-/// that idle ones are spread as well.
+/// Load of each bucket: its smoothed events a second, and at least its number of Ingestors, to spread idle ones.
 #[derive(Debug, Default)]
 pub(super) struct BucketLoads {
     rates: BTreeMap<Bucket, f64>,

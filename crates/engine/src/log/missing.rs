@@ -62,8 +62,8 @@ impl Log {
 }
 
 impl Logs {
-    /// Returns how many unfinished events of an Ingestor each gateway had when it last answered; this process's own
-    /// journal is left out. `written` says that the outage is old enough for the status to have that number.
+    /// Returns how many unfinished events of an Ingestor each remote gateway had when it last answered. `lost_for` is
+    /// the length of its outage. After the duration [`WRITTEN`], that count is taken as `written` to the status.
     pub(crate) fn gateway_backlogs(&self, uid: &IngestorUid, now: Instant) -> Vec<GatewayBacklog> {
         let KnownLogs { attached, detached } = &*self.known.read();
         let attached = attached.values().filter(|log| !log.queues.is_local());
@@ -84,8 +84,8 @@ impl Logs {
         attached.chain(detached).collect()
     }
 
-    /// Returns the number of unfinished events by Ingestor, for each journal apart. Journals of missing gateways
-    /// are left out, since the Ingestors' statuses say how many events wait there.
+    /// Lists the backlogs, with one entry per Ingestor and journal. Gateways that are missing (unreachable for
+    /// [`MISSING`]) are left out, since the Ingestors' statuses say how many events wait there.
     pub(crate) fn backlogs(&self, now: Instant) -> Vec<(IngestorUid, u64)> {
         let KnownLogs { attached, detached } = &*self.known.read();
         let attached = attached.values().filter(|log| !log.is_missing(now));
@@ -97,7 +97,8 @@ impl Logs {
         backlogs.filter(|(_, events)| *events > 0).collect()
     }
 
-    /// Returns the number of one Ingestor's unfinished events, without those in missing gateways.
+    /// Sums one Ingestor's unfinished events over the connected journals and, as last seen, over those that have left.
+    /// Gateways that are missing (unreachable for [`MISSING`]) are left out.
     pub(crate) fn backlog(&self, uid: &IngestorUid, now: Instant) -> u64 {
         let KnownLogs { attached, detached } = &*self.known.read();
         let attached = attached.values().filter(|log| !log.is_missing(now));
@@ -107,15 +108,15 @@ impl Logs {
         attached.chain(detached).sum()
     }
 
-    /// Returns each journal's outage stage, from 0 to 3 (see [`step`]). The entry without an id stands for gateways
-    /// that this core has never reached: their outage is as long as its uptime.
+    /// Returns each journal's outage stage: how many of the three outage durations that change a status have passed
+    /// (see [`step`]). The last entry, without an id, is for gateways that were never reached since this core's start.
     pub(crate) fn outage_stages(&self, now: Instant) -> Vec<(Option<LogId>, u8)> {
         let outages = self.outages(now).into_iter();
         let stages = outages.map(|(id, lost_for)| (Some(id), step(lost_for)));
         stages.chain([(None, step(self.uptime(now)))]).collect()
     }
 
-    /// Returns for how long each journal has been unreachable, also those of gateways that have left.
+    /// Returns for how long each attached or detached journal has been unreachable; zero for a reachable one.
     fn outages(&self, now: Instant) -> Vec<(LogId, Duration)> {
         let KnownLogs { attached, detached } = &*self.known.read();
         let attached = attached

@@ -1,7 +1,6 @@
 //! Tracks whether a journal answers. It does no I/O.
 //!
-//! A gateway that hangs, or whose packets are dropped, gives no error. Only unanswered calls tell
-//! it from one that has nothing to say.
+//! A gateway that hangs or loses packets gives no error. Only unanswered calls tell it from an idle one.
 
 use std::time::{Duration, Instant};
 

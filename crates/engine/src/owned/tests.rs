@@ -488,8 +488,7 @@ impl Executor {
         self.execute(actions);
     }
 
-    /// Lets the journals grant every claim, and lets all work end. Then the release of every bucket must have been
-    /// reported, and every owned bucket must be worked on.
+    /// Grants every claim and ends all work. Then every release must be reported, and every owned bucket worked on.
     fn settle(mut self) {
         for (bucket, epoch) in &mut self.epochs {
             // Above all refusals, so that refused ones are claimed again.

@@ -11,11 +11,10 @@ use base::{Bucket, Epoch, Holder, LogId};
 
 use super::{Action, Tenure};
 
-/// Maximum number of rival owners of one bucket that this core reports to the `coordination` crate at one epoch.
-/// Anybody who may edit Ingestors' statuses can write any number of owners into them.
+/// Limit of rival owners reported per bucket and epoch, since anybody who may edit statuses can invent them.
 pub(super) const MAX_RIVALS_REPORTED: usize = 8;
 
-/// Owned buckets. `tenures` is a cache for readers that ask several times a second; every mutable access drops it.
+/// Owned buckets. `writable` is a cache for readers that ask several times a second; every mutable access drops it.
 #[derive(Debug, Default)]
 pub(super) struct Buckets {
     by_bucket: BTreeMap<Bucket, BucketState>,
@@ -38,7 +37,8 @@ impl DerefMut for Buckets {
 }
 
 impl Buckets {
-    /// Returns the current period of ownership (tenure) of each writable bucket, and caches the map until a change.
+    /// Returns the owned buckets that are neither in release nor fenced, and caches the map until a change.
+    /// `acquisition_id` changes when a bucket is lost and regained, even under the same epoch.
     pub(super) fn tenures(&mut self) -> Arc<BTreeMap<Bucket, Tenure>> {
         let states = self.by_bucket.iter();
         let cached = self.tenures.get_or_insert_with(|| {
@@ -82,7 +82,7 @@ pub(super) enum ClaimState {
 }
 
 impl ClaimState {
-    /// Returns whether work runs under this claim: it is accepted, or an earlier one is while this one is pending.
+    /// Returns whether the journal has accepted this core as the bucket's owner, under this epoch or a previous one.
     pub(super) const fn is_active(self) -> bool {
         match self {
             Self::Accepted(_) => true,
@@ -93,6 +93,7 @@ impl ClaimState {
 }
 
 impl BucketState {
+    /// Creates the state of a newly owned bucket, which no journal knows yet. `acquisition_id` is unique in this core.
     pub(super) const fn new(epoch: Epoch, serial: u64) -> Self {
         Self {
             epoch,
@@ -103,7 +104,8 @@ impl BucketState {
         }
     }
 
-    /// Raises the epoch, and ignores a lower one. Refused claims are made again, and rivals are reported again.
+    /// Raises the epoch, and ignores a lower one. Forgets the journals' refusals and the competing owners that were
+    /// reported, so that the bucket is claimed again and conflicts are reported again under the new epoch.
     pub(super) fn raise_epoch(&mut self, epoch: Epoch) {
         if epoch > self.epoch {
             self.epoch = epoch;
@@ -130,6 +132,7 @@ impl BucketState {
         logs.map(move |log| Action::Stop(log, bucket))
     }
 
+    /// Records the state of this core's claim to own the bucket in one journal; `None` forgets the claim.
     pub(super) fn set_claim(&mut self, log: LogId, claim: Option<ClaimState>) {
         match claim {
             Some(claim) => self.claims.insert(log, claim),

@@ -25,6 +25,7 @@ pub(super) struct OpenRecord {
 }
 
 impl OpenRecord {
+    /// Begins to track a fetched event with no item finished. `bytes` is the memory of its decided items.
     pub(super) fn new(record: &Record, bytes: usize) -> Self {
         Self {
             accepted_at: record.event.accepted_at,
@@ -44,8 +45,8 @@ impl OpenRecord {
         self.dead_letters.push(letter);
     }
 
-    /// Returns the outcome of the event. If it was split and its parts have different outcomes, the first of these
-    /// applies: dead-lettered, observed, deduplicated, filtered. An event without parts counts as filtered.
+    /// Returns the event's outcome. If its items differ, the first of these applies: dead-lettered, observed,
+    /// deduplicated, filtered. An event without items counts as filtered.
     pub(super) fn take_outcome(&mut self, position: Position) -> Ended {
         let items = self.item_counts;
         let end = if items.dead_lettered > 0 {

@@ -1,12 +1,9 @@
-//! Skips events that wait behind failed writes of the same Observation name, so that events with other names find
-//! room in memory. It does no I/O.
+//! Skips events that wait behind failed writes of their Observation, to make room for others. It does no I/O.
 //!
-//! A name that is held keeps its first record here; what comes behind it would fill the window and
-//! stop all other names. So when room is needed, those later records are dropped here, the journal
-//! keeps them, and no more records of that name are admitted. Nothing overtakes within a name: if a
-//! record that is passed over has items of other names, those names are passed over from there on
-//! too. When a held name goes on, the journal is read again from the first record that was passed
-//! over.
+//! A held Observation keeps its first event in the buffer. Its later events would fill the buffer and stop all others,
+//! so they are left in the journal when room is needed. Each Observation keeps its order: if a skipped event has items
+//! for other Observations, their later events are skipped too. When a held Observation is written, the journal is read
+//! again from the first skipped event.
 
 use std::{collections::HashSet, sync::Arc};
 
@@ -52,6 +49,7 @@ impl Skipped {
         self.held_names.contains(name) || self.affected_names.contains(name)
     }
 
+    /// Counts an event that is left in the journal for later, and keeps the lowest position from which to read again.
     fn record_skip(&mut self, position: Position) {
         self.count += 1;
         let first = self.first_position.unwrap_or(position);
@@ -60,8 +58,8 @@ impl Skipped {
 }
 
 impl Window {
-    /// Frees memory by dropping the later events of Observations whose writes are held after failures; the journal
-    /// keeps them. Each keeps its oldest event, and all up to its last split event. Returns whether any was dropped.
+    /// Frees memory by dropping queued events of Observations whose writes back off after failures (`is_held`). The
+    /// events stay in the journal, and are read again after a successful write. Returns whether any was dropped.
     pub fn skip_held_events(&mut self, is_held: impl Fn(&str) -> bool) -> bool {
         let before = self.skipped.count;
         let lanes = self.lanes.iter();
@@ -73,8 +71,8 @@ impl Window {
         self.skipped.count > before
     }
 
-    /// Drops the newest events queued for the Observation `name`, and records them as skipped. Stops at the oldest
-    /// event, or at one that has several writes.
+    /// Drops the newest events queued for the failing Observation `name`; they are read from the journal again later.
+    /// Stops at the oldest event, which is needed for retries, or at an event that was split into several writes.
     fn drop_lane_tail(&mut self, name: &Arc<str>) {
         while let Some(lane) = self.lanes.get_mut(name)
             && lane.waiting.len() > 1
@@ -89,8 +87,8 @@ impl Window {
         }
     }
 
-    /// Records that the Observation `name` was written. If later events for it were skipped after failed writes,
-    /// returns the position of the first skipped event, from which the journal is to be read again.
+    /// Handles a successful write of the Observation `name`. If events were skipped because its writes had failed,
+    /// forgets all skipped events, and returns the journal position from which to read them again.
     pub fn resume_skipped(&mut self, name: &str) -> Option<Position> {
         if !self.skipped.held_names.contains(name) {
             return None;

@@ -17,7 +17,7 @@ use journal::{Tally, totals};
 const GAUGE_EVERY: Duration = Duration::from_secs(10);
 
 impl StatusReporter {
-    /// Returns the counts of an Ingestor's events, and the gateways in which its unfinished ones wait.
+    /// Returns an Ingestor's event counts over all journals, and `status.waiting`: its backlog in each gateway.
     pub(super) fn count_events(
         &self,
         uid: &IngestorUid,
@@ -36,7 +36,8 @@ impl StatusReporter {
         }
         let logs = &self.shared.logs;
         let mut backlogs = logs.gateway_backlogs(uid, now);
-        // If this core couldn't write lately, the stored backlogs may be stale, so its own numbers count.
+        // Cores get the duration `WRITTEN` to put a lost gateway's backlog into the status. If this core couldn't write
+        // during that time, its own numbers are used instead of the stored ones.
         let is_recent = |at| now.saturating_duration_since(at) < WRITTEN;
         if self.writes_blocked_at.is_some_and(is_recent) {
             for backlog in &mut backlogs {
@@ -51,7 +52,7 @@ impl StatusReporter {
         (tally, waiting)
     }
 
-    /// Checks whether the API server has kept all fields of an Ingestor's status that were written.
+    /// Warns once if the API server has dropped `waiting` or `refusedRequests` from a status, as older CRDs do.
     pub(super) fn detect_pruned_fields(&mut self, written: &IngestorStatus, stored: &Ingestor) {
         let stored = stored.status.as_ref();
         let is_pruned = stored.is_some_and(|stored| {
@@ -67,7 +68,7 @@ impl StatusReporter {
         }
     }
 
-    /// Updates the gauge of events in missing gateways from all Ingestors' statuses, at most every [`GAUGE_EVERY`].
+    /// Updates the gauge of events that are stranded on unreachable (missing) gateways, at most every [`GAUGE_EVERY`].
     pub(super) fn update_missing_gauge(&mut self, now: Instant) {
         let is_fresh = |at| now.saturating_duration_since(at) < GAUGE_EVERY;
         if self.missing_updated_at.is_some_and(is_fresh) {

@@ -1,5 +1,4 @@
-//! Selects the last dead letter and the last failed expression for an Ingestor's status. Each is reported until it
-//! is old, or until the Ingestor's mapping has changed.
+//! Selects the last dead letter and the last failed expression for an Ingestor's status.
 
 use std::time::Duration;
 
@@ -50,7 +49,8 @@ impl RecentErrors {
     }
 }
 
-/// Returns the digest of the spec under which new events are accepted; `None`: no gateway has this generation yet.
+/// Returns the digest of the decision spec under which gateways accept new events. Returns `None` if they haven't
+/// loaded the Ingestor's current generation or have refused it, or if the spec's text can't be built.
 fn digest_in_force(
     shared: &Shared,
     ingestor: &Ingestor,

@@ -22,8 +22,7 @@ pub(super) struct WriteQueue {
     /// Ingestors whose status must be checked, since something may have changed.
     stale: BTreeSet<IngestorUid>,
     schedules: HashMap<IngestorUid, Schedule>,
-    /// Ingestors whose status is to be written: the most urgent first, then the one that waits longest, so that
-    /// busy Ingestors don't keep others from their turn.
+    /// Statuses to write: the most urgent first, then the longest waiting, so that busy Ingestors starve no others.
     due: BTreeSet<(Reverse<StatusChange>, Option<Instant>, IngestorUid)>,
     later: BTreeSet<(Instant, IngestorUid)>,
 }
@@ -42,7 +41,8 @@ impl WriteQueue {
         self.stale.insert(uid);
     }
 
-    /// Returns the Ingestors whose status is to be checked now. The caller then passes each to [`Self::schedule`].
+    /// Removes and returns the Ingestors whose status must be checked now: those marked as possibly changed (stale),
+    /// and those whose time has come. The caller then passes each to [`Self::schedule`].
     pub(super) fn take_stale(&mut self, now: Instant) -> BTreeSet<IngestorUid> {
         let mut stale = std::mem::take(&mut self.stale);
         while self.later.first().is_some_and(|(at, _)| *at <= now)
@@ -86,8 +86,7 @@ mod tests {
     use super::*;
     use base::{Millis, testing::clock::ManualClock, time::Clock as _};
 
-    /// However the schedule changes, it gives the Ingestor whose status has to be written next: the same one as a
-    /// plain search through all scheduled Ingestors.
+    /// After any changes, the schedule gives the same next Ingestor as a plain search through all scheduled ones.
     #[test]
     fn schedule_matches_a_linear_search() {
         let mut random = StdRng::seed_from_u64(19);

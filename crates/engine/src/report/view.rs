@@ -32,9 +32,9 @@ pub(super) struct ChangeTracker {
 }
 
 impl ChangeTracker {
-    /// Reads what has changed since the last call in ownership, journals, Ingestors and running queues. Returns the
-    /// Ingestors whose status must be checked. `Since::All` means that the list of changes is incomplete; for
-    /// Ingestors, all of `tracked` are then returned too, since some may have been deleted.
+    /// Returns the Ingestors whose status must be checked, by what has changed since the last call. A change feed gives
+    /// `Since::These` with the changed Ingestors, or `Since::All` if any may have changed. In that case the caller's
+    /// `tracked` Ingestors are returned too, since they may have been deleted.
     pub(super) fn refresh<'a>(
         &mut self,
         shared: &Shared,
@@ -99,7 +99,8 @@ impl ChangeTracker {
         changed
     }
 
-    /// Updates the list of journals. Returns whether the list, or [`Self::has_all_counts`], has changed.
+    /// Updates the list of journals. Returns whether it has changed, or whether `has_all_counts` has: every journal has
+    /// reported its event counts, or has been unreachable for so long (missing) that nobody waits for them.
     fn update_logs(&mut self, logs: Vec<Arc<Log>>, now: Instant) -> bool {
         let is_known = |log: &Arc<Log>| log.has_answered() || log.is_missing(now);
         let has_all_counts = logs.iter().all(is_known);
@@ -123,6 +124,7 @@ impl ChangeTracker {
         }
     }
 
+    /// Recomputes one Ingestor's backlog, if this core owns its bucket.
     fn recount_backlog(&mut self, shared: &Shared, uid: &IngestorUid, now: Instant) {
         if self.tenures.contains_key(&Bucket::of(uid)) {
             match shared.logs.backlog(uid, now) {
@@ -150,7 +152,7 @@ impl ChangeTracker {
         self.has_all_counts
     }
 
-    /// Returns how long some gateway has been accepting events without a break. Returns `None` if none is, or if a
+    /// Returns for how long senders could always reach at least one gateway. Returns `None` if they can't now, or if a
     /// gateway may have events that this core hasn't heard of.
     pub(super) fn served_for(&self, shared: &Shared, now: Instant) -> Option<Duration> {
         let since = self.served_since?;

@@ -33,8 +33,8 @@ pub enum Due {
     },
 }
 
-/// Decides whether an Observation may be removed at `now`. `Due::Unless` means that its TTL has expired, but it must
-/// stay while an unfinished event could create it again.
+/// Decides whether an Observation is due for deletion at `now`: its TTL has expired, and its deduplication window is
+/// over. `Due::Unless` tells the caller to check first that no unfinished event in a journal could create it again.
 #[must_use]
 pub fn due(object: &Aging, now: Millis) -> Due {
     let meta = &object.metadata;
@@ -86,7 +86,7 @@ fn parse_log(text: &str) -> Option<LogId> {
     u32::from_str_radix(text, 16).ok().map(LogId)
 }
 
-/// Returns the journals whose events an Observation counts: that of `record`, which created it, and those in `applied`.
+/// Lists the journals from which an Observation has events: that of its creating event, then those in `spec.applied`.
 fn contributing_logs(record: RecordId, applied: &[Applied]) -> Vec<LogId> {
     let counted = applied.iter().filter_map(|entry| parse_log(&entry.log));
     let others = counted.filter(|log| *log != record.log);

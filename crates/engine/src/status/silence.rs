@@ -20,8 +20,9 @@ const OUTAGE_GRACE: Duration = Duration::from_hours(1);
 /// Time until the next look at an Ingestor whose event is overdue, while a gateway is away that may have it.
 const RECHECK_AFTER: Duration = Duration::from_secs(5);
 
-/// Computes the condition `Silent`: whether no event has come for `spec.silentAfter`. It stays true until a new event
-/// comes. After an outage, senders get a grace period. `None`: the Ingestor is disabled or lacks that field.
+/// Computes the condition `Silent`: whether no event has come for `spec.silentAfter`; `None` if that is unset or the
+/// Ingestor is disabled. It stays true until a new event comes. It turns true only once gateways have been reachable
+/// (`served_for`) for a grace period, so that their outage isn't blamed on the sender.
 pub(super) fn silent_condition(
     inputs: &StatusInputs<'_>,
     last_event: Option<&str>,
@@ -67,8 +68,8 @@ pub(crate) fn silence_recheck_after(
     Some(if wait.is_zero() { RECHECK_AFTER } else { wait })
 }
 
-/// Returns the id and `spec` of the Observation that announces a change of the condition `Silent` between the stored
-/// status and `new`. Returns `None` if no silence has begun or ended.
+/// Returns the deduplication key and `spec` of the Observation that reports that a sender has fallen silent (the
+/// condition `Silent`) or is back; `None` if neither. Each key contains a time, so it is unique to one silence.
 pub(crate) fn silence_notification(
     ingestor: &Ingestor,
     new: &IngestorStatus,
@@ -115,8 +116,7 @@ fn find_silent_condition(status: &IngestorStatus) -> Option<&Condition> {
     conditions.find(|condition| condition.type_ == ConditionType::Silent.as_str())
 }
 
-/// Returns when the wait for the next event began: at the last event, or when `Silent` turned false if that is later.
-/// So a new or re-enabled Ingestor gets a full interval.
+/// Returns the later of the last event and when `Silent` turned false, so a re-enabled Ingestor gets a full interval.
 fn quiet_since(silent: &Condition, last_event: Option<&str>) -> Timestamp {
     let last_event = last_event.and_then(|at| at.parse().ok());
     let false_since = silent.last_transition_time.0;

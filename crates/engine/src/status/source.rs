@@ -22,8 +22,8 @@ use controllers::{
 };
 use journal::facts::Refusal;
 
-/// Returns how far the Ingestor has read its objects or logs: as last reported, or else as the status has it. Returns
-/// `None` for a webhook.
+/// Returns `status.source`: how far the Ingestor has read its objects or logs, as last reported or else as stored.
+/// Returns `None` for a webhook, which is no in-cluster source.
 pub(super) fn source_progress(inputs: &StatusInputs<'_>) -> Option<Followed> {
     inputs.ingestor.spec.source.in_cluster()?;
     let before = inputs.ingestor.status.as_ref();
@@ -31,8 +31,8 @@ pub(super) fn source_progress(inputs: &StatusInputs<'_>) -> Option<Followed> {
     reported.or_else(|| before?.source.as_ref()).cloned()
 }
 
-/// Returns whether a source has just got its first position to resume from, or the first under changed settings (`of`
-/// is their digest). From then on no change is missed.
+/// Returns whether a source has just got its first position to resume from: a `resourceVersion`, or a cursor in a list
+/// or in log lines. Changed settings (their digest is `of`) start anew. From that position on, no change is missed.
 pub(super) fn got_first_position(before: Option<&Followed>, after: Option<&Followed>) -> bool {
     let has_position = |followed: &Followed| {
         followed.version.is_some() || followed.list.is_some() || followed.lines.is_some()
@@ -58,14 +58,14 @@ pub(super) fn inherited_ready_condition<'a>(inputs: &StatusInputs<'a>) -> Option
     })
 }
 
-/// Computes `Accepted` for an Ingestor that follows objects or logs, from the gateways' report on its spec (`facts`).
+/// Computes the condition `Accepted` for an Ingestor that watches objects or logs, from the gateways' report.
 pub(super) fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     let pending = |message| condition_unknown(Reason::Pending, message);
     let Some(facts) = inputs.facts else {
         return pending("no gateway has it yet");
     };
     match &facts.refused {
-        // Only gateways of earlier releases refuse the source itself; others refuse only its mapping.
+        // Only an older gateway, which doesn't know this kind of source, rejects the configuration.
         Some(Refusal::Configuration(_)) => {
             let message =
                 "a gateway has an older release without support for this source: update it";
@@ -86,8 +86,8 @@ pub(super) fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     }
 }
 
-/// Computes `Ready` for an Ingestor that follows objects or logs. `Stands` means that the source is stalled; a stall
-/// for a full journal still counts as ready.
+/// Computes the condition `Ready` for an Ingestor that watches objects or logs. The feed is starting (`Begins`),
+/// running (`Follows`, `CatchesUp`) or stalled (`Stands`). A stall for a full journal (`Full`) still counts as ready.
 pub(super) fn ready_condition(
     inputs: &StatusInputs<'_>,
     source: ClusterSource<'_>,
@@ -180,7 +180,8 @@ pub(crate) fn gap_shown_for(
     u64::try_from(remaining_ms).ok().map(Duration::from_millis)
 }
 
-/// Returns the condition `Degraded` if the source waits for room in the gateway, or has missed changes lately.
+/// Returns the condition `Degraded` if the source is stalled (`Stands`) by a full journal, or had a recent gap in which
+/// it missed changes. `gap.missed` says what was missed.
 pub(super) fn degraded_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     let feed_state = inputs.source.map(|state| &state.standing);
     if let Some(FeedState::Stands(Trouble::Full(why))) = feed_state {

@@ -1,8 +1,7 @@
 //! Computes in which gateways an Ingestor's unfinished events wait, also if a gateway is gone. It does no I/O.
 //!
-//! As long as a gateway can be reached, the status repeats what it says. When it is gone, the core that
-//! knew it writes down what it knew. From then on the status is the memory: it outlives the core, goes
-//! over to the next owner, and the command that gives the events up removes the entry.
+//! The status repeats what a reachable gateway says. For a lost one, the core writes down what it last knew. From then
+//! on only the status remembers that, for later owners too, until `zen-fabric abandon` removes the entry.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,12 +12,10 @@ use base::{LogId, Millis};
 #[doc(hidden)]
 pub use self::GatewayBacklog as Heard;
 
-/// Time without a sign of a gateway after which its unfinished events are reported as missing. Replacing a Pod in
-/// an upgrade takes less: up to a minute of draining, and the start.
+/// Outage after which a gateway is missing. Replacing a Pod takes less: up to a minute of draining, and the start.
 pub const MISSING: Duration = Duration::from_mins(2);
 
-/// Time without an answer from any gateway after which Ingestors say that none serves them. It is longer than a
-/// single gateway takes to start again.
+/// Outage of all gateways after which Ingestors say that none serves them. A single gateway restarts faster.
 pub const UNSERVED: Duration = Duration::from_secs(30);
 
 /// Time that cores have after the loss of a gateway to write into each Ingestor's status how many of its events
@@ -45,9 +42,8 @@ pub fn step(lost_for: Duration) -> u8 {
     passed.into_iter().sum()
 }
 
-/// Computes `status.waiting`: the gateways that hold unfinished events of an Ingestor. The stored entry is kept for a
-/// gateway that has been unreachable for long (`written`), or that this core has never reached. In the second case, the
-/// core's `uptime` counts as the length of the outage. An outage of [`MISSING`] sets `missing_since`.
+/// Computes `status.waiting`: the gateways (at most [`GATEWAYS`]) that hold unfinished events of an Ingestor.
+/// `lost_for` is the length of a gateway's outage. One that lasts for the duration [`MISSING`] sets `missing_since`.
 #[must_use]
 pub fn waiting(
     backlogs: &[GatewayBacklog],
@@ -71,6 +67,7 @@ pub fn waiting(
     for backlog in backlogs {
         let log = backlog.log.to_string();
         let stored = stored_entries.iter().find(|stored| stored.log == log);
+        // After a long outage, the status has the gateway's count already, and it is kept.
         if backlog.written {
             entries.extend(stored.map(|stored| keep_stored(stored, backlog.lost_for)));
         } else if backlog.events > 0 {
@@ -83,6 +80,7 @@ pub fn waiting(
             });
         }
     }
+    // A gateway that this core has never reached counts as unreachable since the core's start.
     for stored in stored_entries {
         let mut known_logs = backlogs.iter().map(|backlog| backlog.log.to_string());
         if !known_logs.any(|log| log == stored.log) {

@@ -1,5 +1,4 @@
-//! Limits a panic to the Ingestor whose event has caused it. Writes of that Ingestor wait, its status says so, and
-//! after a while the work begins anew from the journal.
+//! Limits a panic to one Ingestor. Its writes back off, its status says so, and the work restarts from the journal.
 
 use std::{panic::AssertUnwindSafe, sync::Arc};
 
@@ -19,7 +18,7 @@ use pacing::hold::{Failed, HoldReason, Holds};
 const PANIC_MESSAGE: &str = "the engine failed on an event of this Ingestor and tries again; \
     its log says where (this is a bug)";
 
-/// Frees the slot of a queue however its task ends, so that the next one can start.
+/// Unregisters a queue however its task ends, so that the next one can start.
 struct QueueGuard {
     shared: Arc<Shared>,
     uid: IngestorUid,
@@ -28,7 +27,6 @@ struct QueueGuard {
 }
 
 impl QueueGuard {
-    /// Ends the queue's run, or returns a permit for another one.
     fn finish_or_restart(&self) -> Option<QueuePermit> {
         let slots = &self.shared.running_queues;
         slots.finish_or_restart(&self.uid, self.log, &self.wake_up)
@@ -41,8 +39,8 @@ impl Drop for QueueGuard {
     }
 }
 
-/// Runs the queue of one Ingestor in one journal until there are no events left, or this core loses the bucket. If
-/// the bucket is claimed again meanwhile, the queue begins anew.
+/// Runs the queue of one Ingestor in one journal until no events are left, or this core loses the bucket. `permit`
+/// keeps the bucket from being released meanwhile. If the core regains the bucket, the queue runs again.
 pub(crate) async fn run(
     shared: Arc<Shared>,
     uid: IngestorUid,
@@ -60,7 +58,7 @@ pub(crate) async fn run(
     while let Some(current) = permit {
         run_restarting_on_panic(&guard, current.claimed()).await;
         forget_holds(&guard);
-        // The slot is freed or handed on first: dropping `current` may mark the bucket as idle.
+        // Unregister before `current` is dropped, since that may mark the bucket as idle.
         permit = guard.finish_or_restart();
     }
 }
@@ -86,7 +84,8 @@ async fn run_restarting_on_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket
         let until = {
             let account = shared.accounts.get_or_create(uid);
             let mut ledger = account.lock();
-            if ledger.holds.ingestor_failed(now, failed, jitter).is_some() {
+            let new_backoff = ledger.holds.ingestor_failed(now, failed, jitter);
+            if new_backoff.is_some() {
                 shared.metrics.count_hold(failed.reason);
             }
             ledger.holds.held_until(now, WHOLE_INGESTOR)
@@ -99,8 +98,8 @@ async fn run_restarting_on_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket
     }
 }
 
-/// Forgets the failed writes of an Ingestor, unless this core still processes its events from another journal. The
-/// bucket's next owner tries the writes anew, even if that is this core again.
+/// Forgets an Ingestor's failed writes (backoffs and reached skip limits), unless a task for another journal still
+/// runs. The bucket's next owner tries the writes anew, even if that is this core again.
 fn forget_holds(guard: &QueueGuard) {
     let QueueGuard { shared, uid, .. } = guard;
     if !shared.running_queues.is_running_elsewhere(uid, guard.log)

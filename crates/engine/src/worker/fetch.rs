@@ -58,7 +58,6 @@ impl Fetched {
     }
 }
 
-/// An event from the journal and the decision what it becomes.
 #[derive(Debug)]
 pub(super) struct Decided {
     pub(super) record: Record,
@@ -83,8 +82,8 @@ fn limit_in_kib(limit: FetchLimit) -> u32 {
     u32::try_from(limit.bytes.div_ceil(1_024)).unwrap_or(u32::MAX)
 }
 
-/// Fetches events from the journal, and decides which Observations each becomes. Waits for a memory reservation unless
-/// `memory` is one. Stops early at a memory limit, or at an event whose spec or namespace can't be read.
+/// Fetches events from the journal, and decides which Observations each becomes. Waits for memory unless the caller has
+/// reserved some. Stops at half of the buffer's limits, or at an event whose spec or namespace can't be read.
 pub(super) async fn fetch(
     shared: Arc<Shared>,
     claimed: Arc<ClaimedBucket>,
@@ -167,8 +166,8 @@ pub(super) async fn fetch(
 }
 
 impl IngestorQueue {
-    /// Adds an event to those that are being processed. If another gateway has accepted the same request, and its
-    /// event is finished already, this one ends without a write.
+    /// Adds an event to the buffer. If another gateway's copy of its request (a twin) is finished already, the event
+    /// ends as a duplicate, without a write. Otherwise its identity (`delivery`) is kept to find later copies.
     pub(super) fn admit(&mut self, decided: Decided) {
         let (record, items) = (&decided.record, decided.decision.items);
         let is_finished_elsewhere =
@@ -183,8 +182,8 @@ impl IngestorQueue {
         }
     }
 
-    /// Collects the outcomes of finished events, and remembers their requests to recognise duplicates from other
-    /// gateways. A request that led to a dead letter isn't remembered, so that a repetition of it is processed.
+    /// Collects the outcomes of finished events for the next commit. Remembers their requests (deliveries), to
+    /// recognise duplicates from other gateways. Those with dead letters are left out, so that a repetition counts.
     pub(super) fn collect_outcomes(&mut self) {
         let ends = self.window.take_outcomes();
         let succeeded = ends.iter().filter(|end| end.letters.is_empty());
@@ -195,7 +194,8 @@ impl IngestorQueue {
     }
 }
 
-/// Extends the memory reserved in `memory` to `size` bytes. Returns false if there isn't enough left.
+/// Grows a reservation from the journal's memory budget to `size` bytes. Returns false if too little is left. Without a
+/// reservation (the budget's semaphore is closed), nothing is enforced.
 fn grow_reservation(
     memory: &mut Option<OwnedSemaphorePermit>,
     size: usize,
@@ -210,8 +210,8 @@ fn grow_reservation(
     reserved.map(|more| memory.merge(more)).is_ok()
 }
 
-/// Returns the compiled spec under which an event was accepted, from the cache or else from the journal. The outer
-/// error is a failed call to the journal; the inner one is a spec that is missing or doesn't compile.
+/// Returns the compiled decision spec under which an event was accepted. On a cache miss, fetches its text from the
+/// journal and compiles it. The outer error is a failed call; the inner one is a missing or invalid spec.
 async fn load_decider(
     shared: &Shared,
     claimed: &ClaimedBucket,

@@ -6,8 +6,8 @@ use base::IngestorUid;
 use ops::kube::failure::Verb;
 
 impl IngestorQueue {
-    /// Limits the writes of Observations to `maxPerMinute` in the Ingestor's current spec. If this core's watch
-    /// hasn't shown the Ingestor, asks the API server: it may be new. Events of a deleted Ingestor have no limit.
+    /// Applies `maxPerMinute` from the Ingestor's current spec. If the watch hasn't shown the Ingestor, asks the API
+    /// server: it may be new. A deleted Ingestor has no limit. A changed limit resumes a parked (suspended) queue.
     pub(super) async fn apply_rate_limit(&mut self) {
         let cached = self.shared.ingestors.get(&self.uid);
         let per_minute = if let Some(ingestor) = cached {
@@ -20,19 +20,21 @@ impl IngestorQueue {
                 per_minute = fetch_rate_limit(&self.shared, &self.claimed, &self.uid) => per_minute,
             }
         };
-        if self.account.lock().pace.set(per_minute) {
+        let has_changed = self.account.lock().pace.set(per_minute);
+        if has_changed {
             self.parked = None;
         }
     }
 }
 
-/// Reads `maxPerMinute` from the API server for an Ingestor that the watch hasn't delivered yet. The gateway's spec
-/// maps the UID to a name. Returns `None` if there is no limit or any step fails.
+/// Reads `maxPerMinute` from the API server for an Ingestor that the watch hasn't delivered yet. Returns `None` if
+/// there is no limit or any step fails.
 async fn fetch_rate_limit(
     shared: &Shared,
     claimed: &ClaimedBucket,
     uid: &IngestorUid,
 ) -> Option<u32> {
+    // Only the UID is known here. The decision spec in the gateway's journal has the Ingestor's name.
     let call = claimed.log.states.spec_in_force(uid);
     let spec = claimed.log.track_call(&*shared.clock, call).await?;
     let decider = shared.specs.get(spec.digest, || Some(spec.text)).ok()??;

@@ -18,8 +18,8 @@ pub(super) enum NamespaceCheck {
     Unknown(Trouble),
 }
 
-/// Checks that an event's namespace (`home`) still has the UID that it had when the event was accepted. Asks the API
-/// server only if the watch doesn't confirm the UID.
+/// Checks that an event's namespace still has the UID that it had when the event was accepted. Asks the API server only
+/// if the watch doesn't confirm the UID. A 404 means `Gone`; any other failure backs off the Ingestor.
 pub(super) async fn check_namespace(shared: &Shared, home: &TargetNamespace) -> NamespaceCheck {
     let (name, recorded) = (&*home.namespace, &*home.uid);
     if shared.namespaces.is(name, recorded) {
@@ -38,6 +38,7 @@ pub(super) async fn check_namespace(shared: &Shared, home: &TargetNamespace) -> 
             Verdict::HoldName(reason) | Verdict::HoldIngestor(reason) => {
                 NamespaceCheck::Unknown(Trouble::from_failure(reason, Scope::Ingestor, &failure))
             }
+            // These verdicts are for writes of Observations, and unexpected for this read.
             Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew | Verdict::AskPlain => {
                 let message = failure.to_string();
                 NamespaceCheck::Unknown(Trouble::for_ingestor(HoldReason::Unexpected, message))
@@ -46,7 +47,8 @@ pub(super) async fn check_namespace(shared: &Shared, home: &TargetNamespace) -> 
     }
 }
 
-/// Writes a batch, unless its namespace was deleted or replaced (dead letters), or is over its share of Observations.
+/// Writes a batch after checking its namespace. If that was deleted or replaced, all items become dead letters. If it
+/// can't be checked, or has exceeded its quota of Observations, the write fails and is retried later.
 pub(super) async fn write(shared: &Shared, writer: &Writer, batch: &Batch) -> Written {
     let Some(first) = batch.items.first() else {
         return Written::default();

@@ -8,18 +8,16 @@ use std::{
 use super::{IngestorQueue, Parked, Phase};
 use pacing::pace::Permission;
 
-/// How many bytes of events a task may keep in memory during a long wait, if it has skipped later ones after failed
-/// writes and left them in the journal. If it kept none, it would have to read and skip all of these again.
+/// Bytes of events that a queue with skipped events may keep during a long wait, to avoid reading all again.
 const MAX_KEPT_BYTES: usize = 128 * 1_024;
-/// If an Ingestor's writes have to wait for longer than this, its events are dropped from memory and read from the
-/// journal again later. The wait for more events to count in one write, [`super::COALESCE_FOR`], is shorter.
+/// Wait beyond which a queue drops its events, to read them again later. [`super::COALESCE_FOR`] is shorter.
 const LONG_WAIT: Duration = Duration::from_millis(1_500);
 /// As `LONG_WAIT`, but after failed writes: before longer waits, events leave memory and are read again later.
 const LONG_HELD_WAIT: Duration = Duration::from_millis(250);
 
 impl IngestorQueue {
-    /// Handles a wake-up: there are new events, or the Ingestor's writes have recovered in another journal's queue. A
-    /// recovery ends all delays. A queue that is parked for a time resumes if it may write now.
+    /// Handles a wake-up: there are new events, or a write in the Ingestor's queue for another journal has ended its
+    /// backoff. Such a recovery ends all delays. A queue that is parked (suspended) for a time resumes if it may write.
     pub(super) fn on_wake_up(&mut self) {
         self.is_caught_up = false;
         let now = self.shared.clock.instant();
@@ -56,8 +54,8 @@ impl IngestorQueue {
             || self.fetching.is_some()
     }
 
-    /// Returns whether this queue's task may end: no events are left, or it is draining and can do no more. An idle
-    /// queue also unregisters itself here, and the last one of a deleted Ingestor removes its account.
+    /// Returns whether this queue's task ends now: no events are left, even in the journal, or it is draining and can
+    /// do no more. An idle queue also unregisters itself. The last one of a deleted Ingestor removes its state.
     pub(super) fn may_end(&mut self) -> bool {
         if self.is_draining() && !self.shared.is_write_gate_open() {
             // No write or commit may begin, so only those in flight are awaited.
@@ -90,7 +88,7 @@ impl IngestorQueue {
         false
     }
 
-    /// Returns when the queue's earliest timer expires. A parked queue waits only for the end of its parking.
+    /// Returns when the earliest timer expires. A parked (suspended) queue waits only for the time to resume.
     pub(super) fn next_wake(&self) -> Option<Instant> {
         if let Some(parked) = self.parked {
             return parked.until;
@@ -109,8 +107,8 @@ impl IngestorQueue {
         times.into_iter().flatten().min()
     }
 
-    /// Swaps the queue's memory reservation for one of the few permits to keep events outside the budget, so that it
-    /// can wait for a new fetch. Returns false if the queue has work to do, keeps too much, or no permit is free.
+    /// Gives up the queue's memory reservation, so that it can wait for a new one without a deadlock. Its few buffered
+    /// events then need an over-budget permit. Returns false if it has work, buffers too much, or gets none.
     pub(super) fn try_release_memory(&mut self, now: Instant) -> bool {
         if self.is_busy() || self.window.has_ready(now) {
             return false;
@@ -132,7 +130,8 @@ impl IngestorQueue {
         self.unbudgeted_permit.is_some()
     }
 
-    /// Parks the queue if it is paused or can't write soon: drops its events from memory, to fetch them again later.
+    /// Parks (suspends) the queue if `maxPerMinute` is 0 or no write is possible soon. It drops its buffer and permits,
+    /// and fetches the events from the journal again when it resumes.
     pub(super) fn park_if_idle(&mut self, now: Instant) {
         if self.is_busy() || self.parked.is_some() || self.is_draining() {
             return;
@@ -145,7 +144,7 @@ impl IngestorQueue {
         let long_wait = if is_held { LONG_HELD_WAIT } else { LONG_WAIT };
         let wake_at = self.next_wake();
         let is_long_wait = wake_at.is_some_and(|at| at > now + long_wait);
-        // A small window with skipped events is kept, to avoid reading them all again, unless memory is short.
+        // Events of failing Observations were skipped. Keeping a small buffer avoids reading them all again.
         let is_memory_short = self.claimed.log.memory_budget.available_permits() == 0;
         let is_small = self.window.bytes() <= MAX_KEPT_BYTES;
         let keeps_records = self.window.skipped_count() > 0 && is_small && !is_memory_short;

@@ -15,7 +15,7 @@ use pacing::{account::Account, hold::Failed, pace::Permission};
 
 impl IngestorQueue {
     /// Starts as many writes as are allowed now. Each needs a permit of the limiter; without one, this requests it and
-    /// returns. While all writes of the Ingestor are held after failures, the permit is for a trial write (probe).
+    /// returns. While all writes of the Ingestor back off (`holds_all`), the permit is for a trial write (probe).
     pub(super) fn start_writes(&mut self, now: Instant) {
         self.throttled_until = None;
         let account = Arc::clone(&self.account);
@@ -61,8 +61,8 @@ impl IngestorQueue {
         self.write_permit = None;
     }
 
-    /// Returns whether a write may begin now: an Observation is ready, the write gate is open, and the holds,
-    /// `maxPerMinute` and the writes of other Ingestors leave room.
+    /// Returns whether a write may begin now. An Observation must be ready, and this core sure of its ownership (write
+    /// gate). The backoffs (`width` is their limit of concurrent writes), the limiter and `maxPerMinute` must allow it.
     fn may_write(&mut self, now: Instant, account: &Account) -> bool {
         // A queue's first write ignores the writes of the Ingestor's other queues, since their end wouldn't wake it.
         let in_flight = if self.writing.is_empty() {
@@ -91,8 +91,8 @@ impl IngestorQueue {
         }
     }
 
-    /// Applies a write's result: ends or begins holds, and records the items' outcomes. After a successful write of an
-    /// aggregate, its next write is delayed to collect more events.
+    /// Applies a write's result: clears or starts backoffs, and records the items' outcomes (`ends`). After a
+    /// successful write of an aggregate, its next write is delayed to collect more events.
     pub(super) fn on_written(&mut self, batch: Batch, written: Written) {
         let now = self.shared.clock.instant();
         let is_aggregate = batch.items.first().is_some_and(Work::is_aggregate);
@@ -112,8 +112,8 @@ impl IngestorQueue {
         self.window.finish_batch(batch, written.ends, until);
     }
 
-    /// Clears the holds (backoffs) of an Observation and its Ingestor after a successful write. If events for that
-    /// Observation were skipped meanwhile, rewinds the cursor to fetch them again.
+    /// Clears the backoffs of the Observation `name` and its Ingestor after a successful write. If events for that
+    /// Observation were left in the journal meanwhile (skipped), rewinds the cursor to fetch them again.
     fn on_write_succeeded(&mut self, name: &str) {
         let mut ledger = self.account.lock();
         let has_recovered = ledger.holds.succeeded(name);
@@ -133,14 +133,15 @@ impl IngestorQueue {
         }
     }
 
-    /// Ends the delay of aggregates that wait to collect more items, once their batch or the window is full.
+    /// Ends the delay of aggregates that wait to gather more items, if their batch is full or no more are fetched.
     pub(super) fn wake_gathered(&mut self) {
+        // Fetching stops when the buffer is half full.
         let is_window_full = is_half_full(&self.window);
         self.window
             .wake_gathered(|waiting| is_window_full || waiting >= BATCH_ITEMS);
     }
 
-    /// Backs off the writes of the Observation `name` after a failure, or by `trouble.scope` all of the Ingestor's.
+    /// Backs off the writes of the Observation `name`, or all writes of the Ingestor if that is the error's scope.
     pub(super) fn hold_writes(&self, name: &str, trouble: &Trouble) {
         let now = self.shared.clock.instant();
         let jitter = self.shared.jitter();

@@ -19,7 +19,7 @@ use decide::{
     pipeline::Item,
 };
 
-/// Returns the Observation to create for an event, or for one part of a split event, with this spec.
+/// Returns the JSON with which an item's Observation is created.
 pub(super) fn creation_body(work: &Work, spec: ObservationSpec) -> Bytes {
     let item = &work.item;
     let mut object = Observation::new(&item.name, spec);
@@ -52,7 +52,8 @@ pub(super) fn with_unique_id(work: &Work) -> Option<Work> {
     })
 }
 
-/// Returns the item renamed to the successor of the Observation `previous_uid`, for an alert's next transition.
+/// Renames an item to the Observation that follows the one with `previous_uid`, for an alert that resolves or fires
+/// again. Returns `None` if the item lacks the annotation with its Ingestor's UID.
 pub(super) fn with_next_name(work: &Work, previous_uid: &str) -> Option<Work> {
     let item = Item {
         name: names::after(&naming_identity(&work.item)?, previous_uid),
@@ -64,7 +65,8 @@ pub(super) fn with_next_name(work: &Work, previous_uid: &str) -> Option<Work> {
     })
 }
 
-/// Rebuilds from an item the parts of its Ingestor's identity that Observation names depend on: UID and name prefix.
+/// Rebuilds the Ingestor's identity from an item, only to derive further Observation names. These need the UID and the
+/// prefix (`beginning`) of the item's name. The namespace is unused, and stays empty.
 fn naming_identity(item: &Item) -> Option<Identity> {
     Some(Identity {
         uid: item.annotations.get(INGESTOR_UID)?.clone(),
@@ -85,8 +87,8 @@ pub(super) fn aggregate_update_body<'a>(
     to_json(&object)
 }
 
-/// Returns the name and JSON of a harmless Observation, for a dry run after that of `work` was refused. It has the same
-/// namespace and labels, and ordinary values. If it is refused too, the event isn't the cause.
+/// Returns the name and JSON of a probe Observation, which is sent as a dry run after the item's real one was refused.
+/// It has the same namespace and labels, and plain, valid values. If it is refused too, the event isn't the cause.
 pub(super) fn dry_run_observation(work: &Work) -> (String, Bytes) {
     let epoch_time = Time(Timestamp::UNIX_EPOCH);
     let spec = ObservationSpec {
@@ -125,16 +127,15 @@ pub(super) fn dry_run_observation(work: &Work) -> (String, Bytes) {
     (name, to_json(&object))
 }
 
-/// Returns a name for the minimal Observation that is sent as a test. No real one has this name, since real names
-/// end in twenty characters of a hash. It isn't longer than a name may be.
+/// Names the probe Observation of a dry run. No real name ends in `-plain`: they end in twenty characters of a hash.
+/// The cut at 200 bytes keeps the name within the 253 that Kubernetes allows.
 fn dry_run_name(name: &str) -> String {
     let end = name.floor_char_boundary(200);
     let start = name.get(..end).unwrap_or_default();
     format!("{start}-plain")
 }
 
-/// Returns an Observation as JSON. That never fails, since our own types have string keys and finite numbers. If it
-/// did, the body would be empty, and the API server would refuse it with 400.
+/// Serializes an Observation. String keys and finite numbers can't fail; an empty body would get a 400.
 fn to_json(object: &Observation) -> Bytes {
     Bytes::from(serde_json::to_vec(object).unwrap_or_default())
 }

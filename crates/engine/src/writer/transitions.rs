@@ -14,21 +14,20 @@ use crate::{
     verdict::{Verdict, verdict},
 };
 
-/// Maximum number of Observations for one alert in a window. Each event reads all of them, so an alert that goes on
-/// and off all the time must not get more.
+/// Maximum Observations for one alert in a window. Each event reads them all, so flapping must be bounded.
 const MAX_TRANSITIONS: usize = 101;
 
 impl Writer {
-    /// Writes an event that begins or ends an alert. The alert's Observations in one window form a chain, each named
-    /// after the UID of the one before. This walks the chain, and appends the event if it is newer and changes `ended`.
-    /// Otherwise the event is a duplicate.
+    /// Writes an event that begins or ends an alert. The alert's Observations in one deduplication window form a chain,
+    /// each named after the UID of the one before. This walks the chain, and appends the event if it is newer and
+    /// changes `ended`. Otherwise the event is a duplicate.
     pub(super) async fn write_transition(&self, event: &Work) -> Result<ItemEnd, Failure> {
         let mut work = event.clone();
         let mut changes_state = true;
         for _ in 0..MAX_TRANSITIONS {
             if changes_state {
                 match self.create(&work, work.item.spec.clone()).await {
-                    // The name is taken.
+                    // 409 `AlreadyExists`: the existing Observation is read below.
                     Err(failure) if verdict(&failure) == Verdict::Look => {}
                     created => return created.map(|_| ItemEnd::Observed),
                 }
@@ -36,7 +35,7 @@ impl Writer {
             let (namespace, name) = (&*work.home.namespace, work.item.name.as_str());
             let read = self.observations.look(namespace, name);
             let stored = match self.call(Verb::Get, read).await {
-                // The chain ends here, in the state that the event reports.
+                // 404: the chain ends here, in the state that the event reports.
                 Err(failure) if !changes_state && verdict(&failure) == Verdict::BeginAnew => break,
                 read => read?,
             };
