@@ -1,9 +1,7 @@
-//! Assigns each bucket to the pod that owns it, and to a warm standby pod that takes it over when the owner is
-//! gone.
+//! Assigns each bucket to the pod that owns it, and to a warm standby pod that takes it over when the owner is gone.
 //!
-//! The ring gives each bucket its preferred pods; the assignment picks one of them, given which
-//! pods may own buckets, how heavy the buckets are, and who owns them today. Its rules, the most
-//! important first:
+//! The ring gives each bucket its preferred pods; the assignment picks one of them, given which pods may own buckets,
+//! how heavy the buckets are, and who owns them today. Its rules, the most important first:
 //!
 //! 1. **Buckets stay with their owners where they can.** Equal input moves nothing, and neither does a new leader. A
 //!    bucket leaves its owner only where that pod is gone, gives its buckets away, or carries more than its bound.
@@ -11,16 +9,14 @@
 //!    its share and the heaviest bucket. The second makes it always possible: as long as a bucket has
 //!    no owner, some pod carries no more than its share, and with any bucket no more than its bound
 //!    (Mirrokni, Thorup and Zadimoghaddam, "Consistent hashing with bounded loads", 2018).
-//! 3. Among those within their bounds **the newest build comes first**, so that what a rolling update
-//!    takes from an old pod goes to a new one and moves once; then another zone than the owner's; then
-//!    the order of the ring.
+//! 3. Among those within their bounds **the newest build comes first**, so that what a rolling update takes from an old
+//!    pod goes to a new one and moves once; then another zone than the owner's; then the order of the ring.
 //!
 //! The standby of a bucket is where it would go if its owner, alone, were gone: found by the same
 //! code, so that the caches that were kept warm are those that are needed.
 //!
-//! Buckets without load, of which a small fleet has many, are assigned in the same way but apart
-//! from the others, each counting as 1: so the fleet is still balanced when the next Ingestor
-//! comes.
+//! Buckets without load, of which a small fleet has many, are assigned in the same way but apart from the others, each
+//! counting as 1: so the fleet is still balanced when the next Ingestor comes.
 //!
 //! Everything is integers and ordered maps: equal input gives equal bytes, on every machine.
 
@@ -44,23 +40,20 @@ use slots::Slots;
 pub struct Account {
     pub buckets: Buckets,
     pub load: u64,
-    /// Maximum load that the pod may be given, in events a second. `None`: the pod gets no buckets, because it is
-    /// dead, unreachable or being drained, or because its weight (its share of the load relative to other pods) is
-    /// 0.
+    /// Load limit, in events a second. `None`: the pod gets no buckets (dead, unreachable, draining, or weight 0).
     pub bound: Option<u64>,
 }
 
-/// Chooses the pod that owns each bucket, and a standby pod that takes over from it. The result depends on `wanted`
-/// alone.
+/// Chooses an owner pod and a standby pod for each bucket (shard). The result depends on `input` alone.
 ///
 /// Guarantees:
-/// - with its own answer as `current` it gives the same answer again;
-/// - a bucket leaves a candidate only while that one is above its bound, and a candidate is given a
-///   bucket only if it stays within its bound;
-/// - every bucket has an owner if there is a candidate.
+/// - If the result is passed in again as the current owners, nothing moves.
+/// - A bucket leaves an eligible pod only while that pod is above its load limit.
+/// - A pod gets a bucket only if it stays within its load limit.
+/// - Every bucket has an owner if any pod is eligible.
 ///
-/// A pod may stay above its bound where no single move gains as much as [`Wanted::gain_percent`], or
-/// while [`Wanted::balance`] holds it.
+/// A pod may stay above its limit if no single move improves the balance by [`Wanted::gain_percent`], or while
+/// rebalancing is paused ([`Balance::Held`]).
 #[must_use]
 pub fn assign(wanted: &Wanted) -> Layout {
     let slots = Slots::new(wanted);
@@ -86,10 +79,11 @@ pub fn assign(wanted: &Wanted) -> Layout {
     layout
 }
 
-/// Returns the buckets, the load and the maximum load of each pod that owns buckets or may own some.
+/// Returns for each pod that owns buckets (shards), or may own some, its buckets, their load, and its load limit.
 #[must_use]
 pub fn accounts(wanted: &Wanted) -> BTreeMap<Holder, Account> {
     let slots = Slots::new(wanted);
+    // The load limit (`bound`) concerns only buckets with load, so the group of idle buckets is ignored.
     let [loaded, _] = split_by_load(&slots, wanted);
     let bounds = wanted.candidates.keys().map(|holder| {
         let account = Account {
@@ -107,8 +101,8 @@ pub fn accounts(wanted: &Wanted) -> BTreeMap<Holder, Account> {
     accounts
 }
 
-/// Returns the pods that may own `bucket`, in the order of preference that the consistent-hash ring gives. Pods
-/// with a weight of 0 are left out.
+/// Returns the identities of the pods that may own `bucket` (a shard), the most preferred on the consistent-hash ring
+/// first. Pods with a weight of 0 are left out.
 #[must_use]
 pub fn choices(wanted: &Wanted, bucket: Bucket) -> Vec<Holder> {
     let slots = Slots::new(wanted);
@@ -123,7 +117,7 @@ pub fn rolling(wanted: &Wanted) -> bool {
     builds.len() > 1
 }
 
-/// Returns the number of Ingestors in each bucket. A bucket's load is at least that number.
+/// Counts the Ingestors in each bucket (shard). Balancing uses this count as the minimum of the bucket's load.
 #[must_use]
 pub fn counted<'a>(ingestors: impl IntoIterator<Item = &'a IngestorUid>) -> BTreeMap<Bucket, u32> {
     let mut loads = BTreeMap::new();
@@ -135,7 +129,7 @@ pub fn counted<'a>(ingestors: impl IntoIterator<Item = &'a IngestorUid>) -> BTre
 }
 
 /// Splits the buckets (shards) into two groups that are assigned to pods separately: those with load, and idle ones,
-/// which cost 1 each. The slack of a group is how far a pod may always exceed its fair share.
+/// which count as 1 each. Each group has a slack, the load that a pod is allowed above its fair share.
 fn split_by_load<'a>(slots: &'a Slots<'a>, wanted: &Wanted) -> [Assigner<'a>; 2] {
     let (mut loaded, mut idle) = (Vec::new(), Vec::new());
     for bucket in (0..wanted.buckets).map(Bucket) {
@@ -152,9 +146,8 @@ fn split_by_load<'a>(slots: &'a Slots<'a>, wanted: &Wanted) -> [Assigner<'a>; 2]
     ]
 }
 
-/// A pod may own some more buckets without load than its fair share: one for each 128 buckets of the fleet, so 8 if
-/// there are 1,024, or 10 % of its share if that is more. Such buckets cost nothing, so a small imbalance isn't
-/// worth a write of the ShardMap.
+/// A pod may exceed its fair share of idle buckets by one for each 128 buckets of the fleet (8 of 1,024), or by 10 % if
+/// that is more. Idle buckets cost nothing, so a small imbalance isn't worth a write of the ShardMap.
 const EMPTY_PER_SLACK: u16 = 128;
 
 #[cfg(test)]

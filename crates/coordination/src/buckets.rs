@@ -14,8 +14,7 @@ const WORDS: usize = 16;
 /// bucket between them, and then the last bucket: `0-1,3-4,…,1020-1021,1023`. A test checks this.
 pub const LONGEST_TEXT: usize = 2_673;
 
-/// A set of buckets, which is written as text such as `0-3,9`. The text is canonical: one set has one text, and
-/// equal texts are equal sets.
+/// A bitset of buckets, written as text such as `0-3,9`. The text is canonical: each set has exactly one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Buckets([u64; WORDS]);
 
@@ -34,8 +33,7 @@ pub enum NotBuckets {
     /// This number in the text is above that of the last bucket, 1023.
     #[error("`{0}` is no bucket: they are 0 to 1023")]
     OutOfBounds(String),
-    /// The ranges of buckets in the text overlap, touch, or are not in rising order. Touching ranges must be
-    /// written as one.
+    /// The ranges overlap, touch, or are not in rising order. Touching ranges must be written as one.
     #[error("`{0}` does not stand behind what is before it, with a gap between")]
     Disordered(String),
 }
@@ -129,6 +127,7 @@ impl Buckets {
         None
     }
 
+    /// Combines two bitsets of buckets word by word, with a bitwise operation such as AND.
     fn zip(&self, other: &Self, join: impl Fn(u64, u64) -> u64) -> Self {
         let mut joined = *self;
         for (word, other) in joined.0.iter_mut().zip(other.0) {

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use super::port::Moment;
 
-/// Generator of random numbers by `SplitMix64` (Steele, Lea, Flood 2014): good enough for jitter and for numbers
-/// that must differ.
+/// Random number generator `SplitMix64` (Steele, Lea, Flood 2014): good enough for jitter and nonces.
 #[derive(Clone, Debug)]
 pub(super) struct Rng(u64);
 
@@ -54,8 +53,7 @@ impl Backoff {
         }
     }
 
-    /// Begins the pause before a failed request to the API server is tried again. The pause after the next failure
-    /// will be twice as long, up to the maximum.
+    /// Begins the pause before a failed request is retried, and doubles the next pause, up to the maximum.
     pub(super) fn on_failure(&mut self, now: Moment, rng: &mut Rng) {
         self.until = now.after(rng.jitter(self.pause));
         self.pause = (self.pause * 2).min(self.max);

@@ -18,8 +18,7 @@ use super::{
 /// Tracks since when the API server has confirmed this replica's Lease renewals without a gap.
 #[derive(Clone, Debug)]
 pub(super) struct Contact {
-    /// Maximum time between two confirmed renewals of this replica's Lease. After a longer one, the contact with
-    /// the API server counts as lost.
+    /// Maximum time between two confirmed renewals. After a longer one, the contact counts as lost.
     max_gap: Duration,
     max_latency: Duration,
     last_renewal: Option<Moment>,
@@ -28,6 +27,8 @@ pub(super) struct Contact {
 }
 
 impl Contact {
+    /// Starts without contact to the API server: `unbroken_since` counts only after the first confirmed Lease renewal.
+    /// `timing.late` is the time that the API server may take to confirm a renewal.
     pub(super) fn new(timing: &Timing, protocol: Protocol) -> Self {
         Self {
             max_gap: timing.renew_member + timing.late,

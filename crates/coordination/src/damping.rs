@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use super::port::Moment;
 
-/// Keeps a replica that was replaced as leader, although its process still runs, from taking the leadership back
-/// too soon. For a penalty time, it may take the leader Lease from a dead leader only once the Lease has expired.
+/// Penalty of a leader that was deposed while it still ran: it may take the leader Lease only once that has expired.
 #[derive(Clone, Debug)]
 pub(super) struct Damping {
     base: Duration,
     max: Duration,
-    /// Number of times that the shortest penalty, `base`, is doubled for the next one. Each deposal adds 1.
+    /// Number of times that `base_duration` is doubled for the next penalty. Each deposal adds 1.
     doublings: u32,
     until: Moment,
-    /// End of the last penalty. From then on, the next penalty halves each time that `base` has passed.
+    /// End of the last penalty. From then on, the next penalty halves each time that `base_duration` has passed.
     decay_from: Moment,
 }
 
 impl Damping {
+    /// Creates the exponential hold-down that keeps a deposed leader from taking over again too soon. None is active.
     pub(super) const fn new(base: Duration, max: Duration) -> Self {
         Self {
             base,
@@ -29,8 +29,7 @@ impl Damping {
         }
     }
 
-    /// Starts a penalty for this replica, which was deposed as leader while it still ran. Until the penalty ends, the
-    /// replica may take the leader Lease only once it has expired. Each deposal doubles the next penalty.
+    /// Starts a penalty that keeps this deposed leader from taking over again early. Each deposal doubles the next one.
     pub(super) fn penalize(&mut self, now: Moment) {
         self.decay(now);
         let penalty = self
@@ -42,13 +41,12 @@ impl Damping {
         self.doublings = (self.doublings + 1).min(20);
     }
 
-    /// Returns when this deposed leader's penalty ends. Until then, it must wait for the leader Lease to expire, even
-    /// if the leader is declared dead. `None`: it has no penalty.
+    /// Returns until when this deposed leader may not take over again early. `None`: it has no penalty.
     pub(super) fn penalty_end(&self, now: Moment) -> Option<Moment> {
         (now < self.until).then_some(self.until)
     }
 
-    /// Halves the next penalty once for each `base` interval that has passed since the last penalty ended.
+    /// Halves the next penalty once for each `base_duration` that has passed since the last penalty ended.
     fn decay(&mut self, now: Moment) {
         let base_micros = self.base.as_micros().max(1);
         let steps = now.since(self.decay_from).as_micros() / base_micros;

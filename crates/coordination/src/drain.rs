@@ -21,17 +21,16 @@ use super::{
     view::View,
 };
 
-/// State of this replica's drain, in which it gives its buckets and the leadership to other replicas. After
-/// SIGTERM, the process ends once that is done, or at a deadline. If an operator drains the pod ([`View::stays`]),
-/// the process goes on without a deadline, and keeps the buckets that no other replica can take.
+/// State of this replica's drain, in which it gives its buckets and the leadership to other replicas. After SIGTERM,
+/// the process ends once that is done, or at a deadline. If an operator drains the pod (`View::cordoned`), the process
+/// goes on without a deadline, and keeps the buckets that no other replica can take.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Drain {
     since: Option<Moment>,
     leaving: bool,
 }
 
-/// State that the drain of this replica reads or changes: its view of the fleet, its member Lease, its part in the
-/// leader election, its buckets, and the queue of actions to carry out.
+/// Other parts of the replica that its drain reads or changes.
 pub(super) struct DrainParts<'a> {
     pub(super) view: &'a View,
     pub(super) membership: &'a mut Membership,
@@ -46,7 +45,7 @@ impl Drain {
         self.since.get_or_insert(now);
     }
 
-    /// Cancels the drain of this replica, so that it may own buckets again. Returns false if it is too late for that.
+    /// Cancels this replica's drain. Returns false if that is too late: the drain is over, and the replica is leaving.
     pub(super) fn cancel(&mut self) -> bool {
         if !self.leaving {
             self.since = None;
@@ -59,9 +58,8 @@ impl Drain {
         self.leaving
     }
 
-    /// Returns whether this replica is handing the leadership to another one. It then no longer writes the
-    /// ShardMap, but leaves that to the next leader. If it began to move a bucket now, nobody would work on the
-    /// bucket until the next leader completes the move.
+    /// Returns whether this replica is handing the leadership to another one. It then no longer writes the ShardMap: a
+    /// bucket that it began to move now would have no worker until the next leader completes the move.
     pub(super) fn is_stepping_down(&self, now: Moment, view: &View) -> bool {
         let is_draining = match self.since {
             Some(since) => now < since.after(view.timing.drain),
@@ -73,6 +71,7 @@ impl Drain {
     /// Advances this replica's drain: hands over the leadership, waits until other pods have taken its buckets (shards)
     /// or the deadline has passed, then leaves the fleet. A cordoned replica only gives up the leadership.
     pub(super) fn step(&mut self, now: Moment, parts: DrainParts<'_>) {
+        // Without a start time, no drain is under way.
         let Some(since) = self.since else {
             if parts.view.cordoned {
                 step_down(now, parts);
@@ -95,7 +94,8 @@ impl Drain {
         };
         let deadline = since.after(view.timing.drain);
         if self.leaving {
-            // The last write of the Lease is optional: without it, other replicas detect the exit by themselves.
+            // The last write of the Lease gets `timing.late` as a grace period. It is optional: without it, other
+            // replicas detect the exit by themselves.
             let give_up_at = deadline.after(view.timing.late);
             if give_up_at <= now {
                 membership.end(out);
@@ -157,8 +157,7 @@ fn step_down(now: Moment, parts: DrainParts<'_>) {
     }
 }
 
-/// Returns the preferred next leader: the eligible replica with the newest build, and of several the first by name.
-/// `None`: no other replica can lead.
+/// Returns the preferred next leader, if any: the eligible replica with the newest build, then the first by name.
 fn successor(view: &View) -> Option<Holder> {
     view.successors()
         .max_by(|(one, a), (other, b)| newer(&a.build, &b.build).then_with(|| other.cmp(one)))

@@ -1,16 +1,13 @@
 //! Elects the leader of the fleet: replicas take the leader Lease by compare-and-swap alone.
 //!
-//! *Guarantees:* every transition is a compare-and-swap on the version that was seen, under a term
-//! above the Lease's and the map's; so while the Lease isn't deleted, terms rise and each has one
-//! leader. A write that arrives late finds another version and changes nothing. After a lost answer
-//! the Lease is read again: what names this holder is its own.
+//! *Guarantees:* every transition is a compare-and-swap on the version that was seen, under a term above the Lease's
+//! and the map's; so while the Lease isn't deleted, terms rise and each has one leader. A write that arrives late finds
+//! another version and changes nothing. After a lost answer the Lease is read again: what names this holder is its own.
 //!
-//! *Not guaranteed:* that there is only one process that takes itself for the leader. One that was
-//! deposed learns it from the Lease, and what it wrote meanwhile was a compare-and-swap on the map,
-//! which refuses a lower term.
+//! *Not guaranteed:* that there is only one process that takes itself for the leader. One that was deposed learns it
+//! from the Lease, and what it wrote meanwhile was a compare-and-swap on the map, which refuses a lower term.
 //!
-//! Expiry is judged by the local monotonic time since the record changed, in contact
-//! ([`super::contact`]); clocks of two machines are never compared.
+//! Expiry uses only local monotonic time in contact with the API server ([`super::contact`]), never another clock.
 
 mod opening;
 
@@ -54,6 +51,8 @@ pub(super) struct Elector {
 }
 
 impl Elector {
+    /// Creates the leader election of a replica that doesn't lead yet. Its penalty for being deposed as leader starts
+    /// at one Lease duration, and may double up to `timing.damp_most`.
     pub(super) fn new(view: &View) -> Self {
         let timing = &view.timing;
         Self {
@@ -84,8 +83,8 @@ impl Elector {
         self.damping.penalty_end(now)
     }
 
-    /// Makes the next write of the leader Lease raise the term. That is needed if the stored ShardMap is missing or was
-    /// written by another leader, or if the API server refuses the present term.
+    /// Makes the next write of the leader Lease raise the term, because the stored ShardMap is missing or was written
+    /// by another leader, or because the API server refuses the present term.
     pub(super) const fn bump_term(&mut self) {
         self.must_bump = true;
     }
@@ -95,7 +94,8 @@ impl Elector {
         self.must_bump
     }
 
-    /// Ends this replica's leadership, if any, because the replica was declared dead or replaced by another process.
+    /// Ends this replica's leadership, if any, because the replica was declared dead or replaced by another process. A
+    /// penalty then keeps it from taking over again too soon.
     pub(super) fn on_death(&mut self, now: Moment, out: &mut Out) {
         if self.leading.take().is_some() {
             self.damping.penalize(now);
@@ -104,8 +104,7 @@ impl Elector {
         self.must_bump = false;
     }
 
-    /// Checks the state of the leader Lease that a watch has shown. If this replica leads and did not write that
-    /// state, it reads the Lease again.
+    /// Schedules a read of the leader Lease if this replica leads, and a watch shows a state that it didn't write.
     pub(super) fn on_lease_seen(&mut self, view: &View) {
         let (Some(leading), Some(observed)) = (&self.leading, &view.leader_lease) else {
             return;
@@ -113,13 +112,14 @@ impl Elector {
         let ours = observed.record.as_ref().is_some_and(|record| {
             record.holder == leading.record.holder
                 && record.term == leading.record.term
+                // One renewal may be stored but not confirmed yet.
                 && record.renewals <= leading.record.renewals + 1
         });
         self.must_read |= !ours;
     }
 
-    /// Releases the leader Lease, so that the replica `heir` can take it first. Does nothing while another request
-    /// about the Lease is under way, or while a failed one waits to be repeated.
+    /// Releases the leader Lease, so that `successor` can take it first. Does nothing while the Lease must be read
+    /// again, another request about it is in flight, or a failed one waits for its retry.
     pub(super) fn release(
         &mut self,
         now: Moment,
@@ -146,7 +146,7 @@ impl Elector {
         replace_lease(now, Purpose::Release, record, resource_version, out);
     }
 
-    /// Sends the next request about the leader Lease, if one is due.
+    /// Queues the next API request about the leader Lease, if one is due: a read, a renewal, or a bid to acquire it.
     pub(super) fn step(&mut self, now: Moment, view: &View, out: &mut Out) {
         if view.identity.is_none() {
             return;
@@ -183,6 +183,7 @@ impl Elector {
                 renewed: now,
                 ..leading.record.clone()
             };
+            // An empty resourceVersion would make the write unconditional.
             let resource_version = if planted!(view.protocol, RenewWithoutCas) {
                 Arc::from("")
             } else {
@@ -195,7 +196,7 @@ impl Elector {
         self.leading = Some(leading);
     }
 
-    /// Takes the leader Lease if it is free and it is this replica's turn.
+    /// Acquires the leader Lease if it is vacant and this replica's wait is over. Candidates are staggered by rank.
     fn campaign(&mut self, now: Moment, view: &View, out: &mut Out) {
         let Some(observed) = &view.leader_lease else {
             out.request(now, Object::Leader, Purpose::Read, Op::Read);
@@ -218,7 +219,7 @@ impl Elector {
             return;
         };
         let mut acquire_at = vacancy.acquire_at(view);
-        // A recently deposed leader waits until its penalty ends or the Lease expires, whichever comes first.
+        // A recently deposed leader waits until its penalty ends or the Lease expires. `Event::Damped` logs that once.
         if let Some(until) = self.penalty_end(view, now).filter(|_| vacancy.unexpired) {
             if !self.penalty_logged {
                 out.emit(Event::Damped);
@@ -261,6 +262,7 @@ impl Elector {
             out.request(now, Object::Leader, Purpose::Acquire, op);
             return;
         };
+        // An empty resourceVersion would make the write unconditional.
         let version = if planted!(view.protocol, TakeByPatch) {
             Arc::from("")
         } else {
@@ -279,7 +281,8 @@ impl Elector {
         };
         self.max_term = [stored, view.max_map_term(), own]
             .into_iter()
-            // A term that is only remembered is ignored if no valid term is left above it.
+            // Terms from `REACHABLE` on are too near the maximum to be valid. A term that some replica only reports
+            // having seen is ignored even just below that limit.
             .chain((known + 1 < REACHABLE).then_some(known))
             .filter(|term| *term < REACHABLE)
             .fold(0, u64::max)
@@ -287,7 +290,8 @@ impl Elector {
         self.max_term
     }
 
-    /// Handles the API server's answer to a request about the leader Lease. `view` already contains the answer.
+    /// Handles the API server's answer to a request about the leader Lease. `request` is its purpose and the time when
+    /// it was sent. `view` already contains the answer. `Answer::Unknown` means that the outcome is unknown.
     pub(super) fn on_answer(
         &mut self,
         now: Moment,
@@ -314,7 +318,8 @@ impl Elector {
         }
     }
 
-    /// Decides from the stored leader Lease whether this replica leads.
+    /// Decides from the stored leader Lease whether this replica leads, after an answer of the API server. `request` is
+    /// the purpose of the answered request and the time when it was sent.
     fn adopt_stored_lease(
         &mut self,
         now: Moment,
@@ -336,8 +341,8 @@ impl Elector {
                 if *purpose == Purpose::RenewLead {
                     self.must_bump = false;
                 }
-                // A term that this process never tried comes from a manual edit. Another leader may have used it, so it
-                // is raised before anything is written under it.
+                // This process never wrote such a term, so it comes from a manual edit. Another leader may have used
+                // it, so it is raised before anything is written under it.
                 self.must_bump |= *purpose == Purpose::Read && term != self.max_term;
                 self.max_term = self.max_term.max(term);
                 // A record that a read found may be about to expire: it is renewed at once.

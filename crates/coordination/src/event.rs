@@ -21,14 +21,11 @@ pub enum Evidence {
 pub enum Death {
     /// Another replica has declared this one dead, and has written that into this one's member Lease.
     Marked,
-    /// Another process has taken this replica's place: this replica's member Lease names another process of the
-    /// same pod, or a higher incarnation, the number that rises when the pod restarts.
+    /// This replica's member Lease names another process of the same pod, or a higher incarnation.
     Superseded,
-    /// The ShardMap says that this replica is dead (Down), or lists its pod with a higher incarnation, the number
-    /// that rises when a pod restarts or was declared dead.
+    /// The ShardMap says that this replica is dead (Down), or lists its pod with a higher incarnation.
     Down,
-    /// This replica's member Lease was gone, and the replica had not renewed it for a Lease duration: it may have
-    /// been declared dead.
+    /// This replica's member Lease was gone and not renewed for a Lease duration: it may have been declared dead.
     Lost,
 }
 
@@ -39,8 +36,7 @@ pub enum Deposed {
     Lost,
     /// The replica gave the leader Lease away.
     Released,
-    /// The leader's identity `pod#incarnation` is over: others have declared it dead, or another process has
-    /// replaced it.
+    /// The leader was declared dead, or replaced by another process.
     Died,
 }
 
@@ -51,8 +47,7 @@ pub enum MessageRejection {
     Fleet,
     /// The sender's protocol version differs by more than one.
     Protocol,
-    /// The sender's identity `pod#incarnation` is over: it was declared dead, has left the fleet, or was replaced
-    /// by a later one.
+    /// The sender was declared dead, has left the fleet, or was replaced by a later incarnation.
     Incarnation,
     /// The message has an impossible value: a number above the maximum, or a bucket that doesn't exist.
     Malformed,
@@ -103,18 +98,15 @@ pub enum Event {
         /// Highest version of the ShardMap that is known so far. 0: no replica remembers a ShardMap.
         highest: u64,
     },
-    /// A bucket gets a new epoch (fencing token). Under the old one, a gateway's journal or an Ingestor's status
-    /// refuses the owner's writes, because it has stored a higher epoch, or the same one from another replica.
+    /// A bucket gets a new epoch (fencing token), because a journal or a status refuses writes under the old one.
     Reissued(Bucket),
-    /// A gateway's journal or an Ingestor's status has accepted such a high epoch (the number under which a
-    /// bucket's owner writes) that no higher one is left. That journal or Ingestor must be created anew.
+    /// A journal or an Ingestor's status has an epoch so high that none is left above it. It must be created anew.
     EpochAtMaximum {
         bucket: Bucket,
         /// Epoch (fencing token) of the last write that the gateway's journal or the Ingestor's status has stored.
         epoch: Epoch,
     },
-    /// The stored ShardMap is older than one seen before, or has impossible values, so this replica doesn't use it.
-    /// Reported once for each version.
+    /// The stored ShardMap is ignored: it is older than one seen before, or impossible. Reported once for each version.
     NotFollowed {
         version: u64,
     },

@@ -7,14 +7,12 @@
 //!  Lease unchanged for 15 s, in contact ────────────────▶ mark
 //! ```
 //!
-//! *Guarantees:* a mark is a compare-and-swap at the version that the Lease had when the evidence
-//! was complete: a holder that renewed since is never marked, and its evidence starts over.
-//! An API server that is away makes nobody dead, because every mark needs it, and every clock needs
-//! contact.
+//! *Guarantees:* a mark is a compare-and-swap at the version that the Lease had when the evidence was complete: a
+//! holder that renewed since is never marked, and its evidence starts over. An API server that is away makes nobody
+//! dead, because every mark needs it, and every clock needs contact.
 //!
-//! *Still possible:* a holder that lives and is refused by a majority is marked although it could
-//! reach the API server; it goes on under its next incarnation, and nothing that it had begun lands
-//! where its successor has.
+//! *Still possible:* a holder that lives and is refused by a majority is marked although it could reach the API server;
+//! it goes on under its next incarnation, and nothing that it had begun lands where its successor has.
 
 mod suspect;
 mod votes;
@@ -38,8 +36,7 @@ use super::{
     view::{Liveness, View},
 };
 
-/// Role of this replica: it leads the fleet, led it a short while ago, or follows. The leader may declare any other
-/// replica dead; the others may declare only the leader dead.
+/// Role of this replica. The leader may declare any other replica dead; the others may declare only the leader dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Role {
     pub(super) leads: bool,
@@ -95,7 +92,8 @@ impl Detector {
         }
     }
 
-    /// Records another replica's vote on whether a suspect can be reached.
+    /// Records another replica's vote: whether it can reach a suspect (`vote.link`). Ignores a vote about this replica,
+    /// one older than `timing.vote`, and one about a replica that no Lease or ShardMap lists as alive.
     pub(super) fn on_vote(&mut self, now: Moment, view: &View, from: &Holder, vote: &Vote) {
         if Some(&vote.suspect) == view.identity.as_ref() || vote.age > view.timing.vote {
             return;
@@ -124,8 +122,8 @@ impl Detector {
             .collect()
     }
 
-    /// Checks whether other replicas are dead: reads their Leases, asks them whether they live, or declares them
-    /// dead, as far as that is due.
+    /// Runs failure detection on each replica that a Lease or the ShardMap lists as alive. Nobody is checked while this
+    /// replica isn't a member or has no contact with the API server, since it would miss the others' renewals.
     pub(super) fn step(&mut self, now: Moment, view: &View, role: Role, out: &mut Out) {
         self.leader_since = match (role.leads, self.leader_since) {
             (true, None) => Some(now),
@@ -150,8 +148,8 @@ impl Detector {
         }
     }
 
-    /// Handles the API server's answer to a request about another replica's member Lease. The caller has recorded
-    /// the answer in the `View` already.
+    /// Handles the API server's answer to a request about the member Lease of `peer`, which may be dead. A challenge is
+    /// a note in that Lease which the peer must clear in time. `request` is the purpose and the time of sending.
     pub(super) fn on_answer(
         &mut self,
         now: Moment,
@@ -205,8 +203,8 @@ fn challenge(now: Moment, view: &View, holder: &Holder, out: &mut Out) {
     out.request(now, object, Purpose::Challenge(holder.clone()), op);
 }
 
-/// Declares a replica dead, by a write to its member Lease at the known version, or by creating the Lease if there
-/// is none. `unconditional` leaves the version out; only a deliberate mistake in tests does that.
+/// Declares `peer` dead: sets its member Lease to `Marked` by compare-and-swap, or creates such a Lease if there is
+/// none. Only an injected test bug sets `unconditional`, which skips the check by an empty resourceVersion.
 fn mark_dead(
     now: Moment,
     view: &View,
@@ -241,7 +239,8 @@ fn mark_dead(
     out.request(now, object, Purpose::Mark(holder.clone(), why), op);
 }
 
-/// Creates a member Lease that only says that `holder` is dead, for a replica whose own Lease is gone.
+/// Creates a member Lease that only says that `peer` is dead (`Marked`), for a replica whose own Lease is gone. The
+/// other fields, such as the nonce (`claim`) and the ShardMap versions (`seen`, `released`), are mere fillers.
 fn placeholder_record(view: &View, holder: &Holder) -> MemberRecord {
     let empty: Arc<str> = Arc::from("");
     MemberRecord {
@@ -266,8 +265,9 @@ fn placeholder_record(view: &View, holder: &Holder) -> MemberRecord {
     }
 }
 
-/// Returns the earliest time at which this replica may declare `holder` dead. The leader may do so at once. Other
-/// replicas may judge only the leader, staggered by their rank as successors. `None`: never.
+/// Returns the earliest time at which this replica may declare `peer` dead. `None`: never. The leader may do so at
+/// once. A follower may declare only the leader dead: after `timing.step` for each successor that ranks before it, and
+/// not during its own penalty for having been deposed as leader.
 fn earliest_mark(
     now: Moment,
     view: &View,
@@ -287,7 +287,8 @@ fn earliest_mark(
     Some(role.penalty_end.map_or(at, |end| end.max(at)))
 }
 
-/// Takes the next step against a replica that may be dead: reads its Lease, challenges it, or declares it dead.
+/// Takes the next step against a replica that may be dead: reads its member Lease, challenges it (writes a note into
+/// the Lease that it must clear in time), or declares it dead.
 fn judge(
     now: Moment,
     view: &View,

@@ -63,14 +63,13 @@ pub enum Why {
     FirstIsFull(Choice),
     /// The pod that the consistent-hash ring prefers has an older build than the owner.
     FirstIsOlder(Choice),
-    /// The bucket stays where it is, although the pod that the consistent-hash ring prefers has room for it now.
-    /// That pod was full or missing when the owner got the bucket, and a bucket isn't moved without need.
+    /// The preferred pod has room now, but was full or missing when the owner got the bucket. Nothing moves needlessly.
     Stays(Choice),
 }
 
-/// Creates the input for the assignment of buckets to pods from a ShardMap, with the loads and builds that the
-/// caller knows. Active members of the ShardMap count as Ready. During a rolling update, when their builds differ,
-/// no bucket moves only to balance the load: the leader decides in the same way.
+/// Builds the input (`Wanted`) for assigning buckets (shards) to pods, from a ShardMap and the known loads and builds.
+/// Active members become candidates; of the others only the zones are kept. During a rolling update, when the builds
+/// differ, rebalancing is paused (`Balance::Held`), as it is in the leader.
 #[must_use]
 pub fn wanted(
     map: &ShardMapSpec,
@@ -110,14 +109,11 @@ pub fn wanted(
     wanted
 }
 
-/// Minimum gain for which a bucket moves to balance the load, in percent of the mean load of a pod. The gain is the
-/// load that the old owner had before the move, less the load that the new owner has after it. The leader uses the
-/// same value (`Timing::gain_percent`).
+/// Minimum improvement of the balance for which a bucket moves. It equals the leader's `Timing::gain_percent`.
 const GAIN_PERCENT: u32 = 5;
 
-/// Explains which pod owns a bucket of the ShardMap `map`, and why. The second argument is what the function
-/// [`wanted`] returns for this ShardMap: the pods that may own buckets, and the loads of the buckets. `standby` is
-/// the pod that takes the bucket if its owner dies.
+/// Explains which pod owns a bucket (shard) of the ShardMap, and why. `input` is the assignment's input, which
+/// [`wanted`] builds from this ShardMap. `standby` is the pod that takes the bucket if its owner dies.
 #[must_use]
 pub fn explain(
     map: &ShardMapSpec,
@@ -142,6 +138,7 @@ pub fn explain(
     }
 }
 
+/// Describes a pod as a possible owner of a bucket: its zone, its load and its load limit (`bound`), or 0 without one.
 fn to_choice(wanted: &Wanted, accounts: &BTreeMap<Holder, Account>, holder: Holder) -> Choice {
     let account = accounts.get(&holder);
     let zone = wanted
@@ -156,7 +153,8 @@ fn to_choice(wanted: &Wanted, accounts: &BTreeMap<Holder, Account>, holder: Hold
     }
 }
 
-/// Returns why a bucket (shard) has its present owner. `choices` are the eligible pods, the most preferred first.
+/// Returns why a bucket (shard) has its present owner. `ranking` has the eligible pods, the most preferred first.
+/// `Why::First` means that this first pod is the owner. A pod's `bound` is its load limit.
 fn find_reason(map: &ShardMapSpec, wanted: &Wanted, bucket: Bucket, choices: &[Choice]) -> Why {
     let Some(grant) = map.grants.get(&bucket) else {
         return Why::Unowned;
@@ -190,8 +188,8 @@ fn find_reason(map: &ShardMapSpec, wanted: &Wanted, bucket: Bucket, choices: &[C
 }
 
 impl Explanation {
-    /// Returns this explanation of a bucket's owner without the loads of the pods and their limits. It is for
-    /// callers that don't know the buckets' loads, since these numbers would then be wrong.
+    /// Blanks the load and the load limit (`bound`) of every pod in this explanation of a bucket's owner, including the
+    /// hash ring's first choice that the reason may name. Callers that don't know the loads would show wrong numbers.
     #[must_use]
     pub fn without_loads(mut self) -> Self {
         self.load = None;
@@ -212,8 +210,8 @@ fn load_text(number: Option<u64>) -> String {
     number.map_or_else(|| "-".to_owned(), |number| number.to_string())
 }
 
-/// Describes in words how much load a pod carries. The load may exceed the pod's share: a bucket isn't divided, and
-/// one that can stay isn't moved.
+/// Describes a pod's load and its load limit (`bound`, shown as its share), in events a second. The load may exceed the
+/// limit, because buckets (shards) are indivisible and move only if that improves the balance enough.
 fn describe_load(choice: &Choice) -> String {
     match (choice.load, choice.bound) {
         (Some(load), Some(bound)) if load > bound => {
@@ -262,6 +260,8 @@ impl fmt::Display for Choice {
 }
 
 impl fmt::Display for Why {
+    /// Writes for operators why a bucket (shard) has its owner. "The ring" is the consistent-hash ring, and `First` its
+    /// preferred pod for the bucket. A move's stage says how urgently the old owner is told to stop.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unowned => f.write_str(

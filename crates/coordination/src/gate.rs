@@ -1,11 +1,9 @@
 //! Decides whether this pod's workers may start any writes.
 //!
-//! *Guarantee:* the gate shuts 10 s after the last confirmed renewal of the own member Lease *was
-//! sent*, 10 s after the view of the map was last confirmed, and at once when this process is no
-//! holder. It opens again by itself. A slow API server shuts gates; it never ends a process.
+//! *Guarantee:* the gate shuts 10 s after the last confirmed Lease renewal *was sent*, 10 s after the map was last
+//! confirmed, and at once without an identity. It reopens by itself. A slow API server never ends a process.
 //!
-//! *What it is not:* safety. A process that is paused between looking at the gate and writing
-//! writes late; the epoch refuses that.
+//! *Not guaranteed:* safety. A process may be paused between the check and its write; the epoch refuses that write.
 
 use std::time::Duration;
 
@@ -16,8 +14,7 @@ use super::{
     timing::Timing,
 };
 
-/// Switch for the writes of this pod's workers. It is shut while the pod can't confirm that it still owns its
-/// buckets.
+/// Switch for the writes of this pod's workers. It is shut while the pod can't confirm that it still owns its buckets.
 #[derive(Clone, Debug)]
 pub(super) struct Gate {
     timeout: Duration,
@@ -27,6 +24,7 @@ pub(super) struct Gate {
 }
 
 impl Gate {
+    /// Creates the shut switch for this pod's writes. A confirmation of its ownership is valid for `timing.gate`.
     pub(super) const fn new(timing: &Timing, protocol: Protocol) -> Self {
         Self {
             timeout: timing.gate,

@@ -1,5 +1,4 @@
-//! Defines the input and the result of the assignment of buckets to pods, which connect the leader with the
-//! consistent-hash ring.
+//! Defines the input and the result of the assignment of buckets to pods.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -11,13 +10,11 @@ use base::Bucket;
 pub struct Candidate {
     /// Zone of the pod; empty if unknown. Pods in one zone may fail together.
     pub zone: Arc<str>,
-    /// Region of the pod. Buckets are assigned within one region, so all candidates in one [`Wanted`], the input
-    /// for an assignment, have the same region.
+    /// Region of the pod. Buckets are assigned within one region, so all candidates in one [`Wanted`] have the same.
     pub region: Arc<str>,
     /// Share of the load relative to the other pods; with 0 the pod gets nothing.
     pub weight: u32,
-    /// Build of the pod's program. If several pods have room for a bucket, those with the newest build are
-    /// preferred ([`super::names::newer`]).
+    /// Build that the pod runs. Among pods with room for a bucket, the newest is preferred ([`super::names::newer`]).
     pub build: Arc<str>,
 }
 
@@ -26,9 +23,8 @@ pub struct Candidate {
 pub enum Balance {
     #[default]
     Free,
-    /// Pods with too much load keep their buckets; a bucket moves only if its owner is gone or gives it away. This
-    /// applies during a rolling update ([`super::assign::rolling`]), because the bucket might get to an old pod and
-    /// move again when that pod is replaced. The leader limits the time, since an update may get stuck half-way.
+    /// Rebalancing is paused: overloaded pods keep their buckets. This applies for a limited time during a rolling
+    /// update ([`super::assign::rolling`]), because a bucket that went to an old pod would have to move again.
     Held,
 }
 
@@ -38,23 +34,17 @@ pub struct Wanted {
     pub buckets: u16,
     /// Pods that may own buckets: Active members that are Ready.
     pub candidates: BTreeMap<Holder, Candidate>,
-    /// Present owner of each bucket. It may be a pod that can't keep the bucket, for example because the pod is
-    /// dead; otherwise the bucket usually stays there. A bucket that is moving to another pod counts as that pod's
-    /// already.
+    /// Present owner of each bucket, perhaps a dead pod. A bucket that is moving counts as its next owner's already.
     pub current: BTreeMap<Bucket, Holder>,
-    /// Zones of the pods that are about to lose their buckets, for example because they are dead, as far as the
-    /// zones are known. The next owner of such a bucket is preferably in another zone, since the whole zone may
-    /// have failed. The bucket's standby pod, which has filled its caches for the bucket, was chosen by the same
-    /// rule, so the bucket goes to it.
+    /// Known zones of the pods that lose their buckets, such as dead ones. The next owner is preferably in another
+    /// zone, since the whole zone may have failed. The standby was chosen by the same rule, so it gets the bucket.
     pub zones: BTreeMap<Holder, Arc<str>>,
-    /// Load of each bucket: its events a second, or the number of its Ingestors if that is more. A bucket that
-    /// isn't listed has no load. Such buckets are divided among the pods separately, so that each pod gets its
-    /// share of them too.
+    /// Load of each bucket: its events a second, or the number of its Ingestors if that is more. Buckets that aren't
+    /// listed are idle, and are divided among the pods separately, so that each pod gets its share of them too.
     pub loads: BTreeMap<Bucket, u32>,
     pub balance: Balance,
-    /// Minimum gain for which a bucket moves to balance the load, in percent of the mean load, so that small
-    /// changes of the load move nothing. The gain is the load of the present owner before the move, less the load
-    /// of the next owner after it.
+    /// Minimum gain for which a bucket moves, in percent of the mean load, so that small changes move nothing. The gain
+    /// is the present owner's load before the move, less the next owner's load after it.
     pub gain_percent: u32,
 }
 

@@ -1,18 +1,16 @@
 //! Writes new versions of the `ShardMap` while this replica is the leader.
 //!
-//! *Guarantees:* each version is a compare-and-swap on the one before, under a term that the Lease
-//! gave to this holder alone. A bucket changes its owner only together with a new epoch, the very
-//! version that does it; so no two holders are ever issued the same epoch of a bucket. A planned
-//! move is committed when the owner has said that it stopped, at a version that lists the move, or
-//! when its deadlines are over. Buckets of the dead go to their standbys in one write. With constant
-//! inputs nothing is written.
+//! *Guarantees:* each version is a compare-and-swap on the one before, under a term that the Lease gave to this holder
+//! alone. A bucket changes its owner only together with a new epoch, the very version that does it; so no two holders
+//! are ever issued the same epoch of a bucket. A planned move is committed when the owner has said that it stopped, at
+//! a version that lists the move, or when its deadlines are over. Buckets of the dead go to their standbys in one
+//! write. With constant inputs nothing is written.
 //!
 //! *Assumes* that the assignment is a function of its inputs that keeps what it can.
 //!
-//! *Still possible:* a leader that was deposed and doesn't know it writes one more version, if
-//! nobody wrote since it read; the next leader goes on from that. At the last deadline a bucket has
-//! two owners until the first of them sees the map; what it still writes is refused by its epoch
-//! wherever the second has begun.
+//! *Still possible:* a leader that was deposed and doesn't know it writes one more version, if nobody wrote since it
+//! read; the next leader goes on from that. At the last deadline a bucket has two owners until the first of them sees
+//! the map; what it still writes is refused by its epoch wherever the second has begun.
 
 mod healing;
 mod moves;
@@ -55,27 +53,20 @@ pub(super) struct Leader {
     term: Option<u64>,
     /// True if the ShardMap must be read before the next write, because its stored state is uncertain.
     pub(super) must_read: bool,
-    /// Values of [`View::changes`] and `input_count` when the next version of the ShardMap was last planned. While both
-    /// stay the same, the plan would be the same. `None`: a new plan is needed.
+    /// Values of [`View::changes`] and `replan_triggers` at the last plan. `None`: a new plan is needed in any case.
     planned: Option<(u64, u64)>,
-    /// Counter of news that may call for a new version of the ShardMap, such as an owner that has stopped work, or a
-    /// deadline that has passed. Changes of member Leases and of the stored ShardMap count in `View::changes`.
+    /// Counter of news that may call for a new ShardMap and isn't counted by the view, such as a passed deadline.
     input_count: u64,
     moves: Moves,
     recovery: Option<Recovery>,
-    /// Buckets whose owner's writes a gateway's journal or an Ingestor's status refuses, because another replica has
-    /// written there with the same or a higher epoch (fencing token). The values are that epoch and that replica.
+    /// Buckets whose owner's writes a journal or a status refuses, with the epoch and replica that are stored there.
     fences: BTreeMap<Bucket, (Epoch, Holder)>,
     loads: BTreeMap<Bucket, u32>,
-    /// Loads of the buckets when the leader last checked whether they are balanced. Plans for the ShardMap use this
-    /// copy, so that each new measurement doesn't move buckets.
+    /// Loads at the last check of the balance. Plans use this copy, so that not every measurement moves buckets.
     load_snapshot: BTreeMap<Bucket, u32>,
-    /// Highest version of the ShardMap that was known anywhere when this leader last requested it. An older answer
-    /// means that the newest ShardMap is lost. If a higher version has become known since, the leader first reads
-    /// again.
+    /// Highest ShardMap version that was known anywhere at the last read. An older answer means that the map is lost.
     known_at_read: u64,
-    /// True if the API server has refused a recreated ShardMap. The stored one may have a version or term that can't be
-    /// exceeded, so the leader deletes it before it writes again.
+    /// True if the API server has refused a recreated ShardMap. The stored one may be impossible to exceed.
     must_delete: bool,
     unreachable: BTreeSet<Holder>,
     /// Since when a rolling update of the fleet is under way.
@@ -83,7 +74,7 @@ pub(super) struct Leader {
     rebalance_at: Moment,
     /// When the pending write of the ShardMap was sent. `None`: no write is pending.
     write_sent_at: Option<Moment>,
-    /// How long the last write of the ShardMap took.
+    /// Duration of the last write of the ShardMap.
     write_time: Duration,
     backoff: Backoff,
 }
@@ -99,6 +90,7 @@ pub(super) struct LeaderContext<'a> {
 }
 
 impl Leader {
+    /// Creates the ShardMap's writer, which is idle until this replica leads.
     pub(super) fn new(view: &View) -> Self {
         Self {
             term: None,
@@ -121,8 +113,8 @@ impl Leader {
         }
     }
 
-    /// Records that the replica `from` has stopped work on buckets that are to move to others. `version` is that of
-    /// the ShardMap that lists the moves.
+    /// Records that the replica `from` has stopped work on buckets (shards) that move away. A new report triggers a new
+    /// plan of the ShardMap. Reports are matched to moves by the ShardMap's `version`, so the epochs aren't needed.
     pub(super) fn on_released(
         &mut self,
         now: Moment,
@@ -135,8 +127,8 @@ impl Leader {
         }
     }
 
-    /// Records that a gateway's journal or an Ingestor's status has accepted writes for a bucket under this epoch.
-    /// If the ShardMap has a lower one, the bucket gets a new epoch, so that its owner's writes are accepted again.
+    /// Records that a journal or a status refuses the writes of a bucket's owner, because `writer` has written there
+    /// with `epoch` (a fencing token). A new report triggers a new plan, which gives the bucket a higher epoch.
     pub(super) fn on_fenced(&mut self, bucket: Bucket, epoch: Epoch, holder: &Holder) {
         let known = self
             .fences
@@ -171,8 +163,8 @@ impl Leader {
         self.recovery.is_some()
     }
 
-    /// Sends the next request about the ShardMap to the API server, if one is due: to read it, to write a new
-    /// version, or to delete a useless one. Only the leader does so; another replica sends nothing.
+    /// Queues the leader's next API request about the ShardMap, if one is due: a read, a write, or the deletion of a
+    /// map that can't be replaced. Nothing is sent while the term (number of the leadership) is being raised.
     pub(super) fn step(&mut self, now: Moment, mut context: LeaderContext<'_>) {
         let Some(term) = context
             .elector
@@ -220,7 +212,7 @@ impl Leader {
             let timing = &context.view.timing;
             self.moves.track(now, map, timing);
             self.input_count += self.moves.read_acks(now, map, context.view.peers());
-            // Waits briefly for more owners to stop, so that one write completes several moves.
+            // Waits about as long as a write takes for more owners to stop, so that one write completes several moves.
             let wait = self.write_time.clamp(timing.gather, timing.gather_most);
             let batch_end = self.moves.batch_deadline(now, wait);
             if let Some(until) = batch_end.filter(|_| !lists_dead_as_alive(map, context.view)) {
@@ -237,6 +229,7 @@ impl Leader {
         }
     }
 
+    /// Forgets all work in progress on the ShardMap, because this replica no longer leads.
     fn stand_down(&mut self) {
         self.moves = Moves::default();
         self.recovery = None;
@@ -290,7 +283,7 @@ impl Leader {
         }
     }
 
-    /// Returns the version of the ShardMap that follows `map`, and emits its events. `None`: nothing needs to change.
+    /// Computes the next ShardMap after `map`, and emits the plan's events for the logs. `None`: nothing changes.
     fn plan(
         &mut self,
         now: Moment,
@@ -318,8 +311,9 @@ impl Leader {
         next.map(Arc::new)
     }
 
-    /// Returns whether overloaded pods may give buckets (shards) away. A rolling update holds that back, since a bucket
-    /// that moves to an old pod must move again. The hold ends after ten minutes, in case the update is stuck.
+    /// Returns whether rebalancing is allowed (`Free`) or paused (`Held`), and notes when a rolling update begins. An
+    /// update pauses it, since a bucket (shard) that moves to an old pod must move again. The pause ends after
+    /// `timing.rolling`, in case the update is stuck.
     fn balance(&mut self, now: Moment, map: &ShardMapSpec, view: &View) -> Balance {
         if !rolling(&view.assign_input(map)) {
             self.rollout_since = None;
@@ -381,8 +375,8 @@ impl Leader {
         }
     }
 
-    /// Handles the API server's answer to this leader's request to read, write or delete the ShardMap. The caller
-    /// has already updated what this replica knows of the stored ShardMap (in `View`).
+    /// Handles the API server's answer to the leader's read, write or deletion of the ShardMap. The view already
+    /// contains the answer. `Answer::Unknown` means that the outcome is unknown, as after a timeout.
     pub(super) fn on_answer(
         &mut self,
         now: Moment,
@@ -400,7 +394,7 @@ impl Leader {
             }
             (Answer::Refused(why), _) => {
                 context.out.emit(Event::WriteRefused(Arc::clone(why)));
-                // The term may have been too low, so the next attempt raises it, and reads the map first.
+                // The term may be too low, so it is raised. If a recreated map was refused, the stored one is deleted.
                 self.must_delete = self.recovery.is_some();
                 self.must_read = true;
                 self.planned = None;
@@ -418,15 +412,15 @@ impl Leader {
         }
     }
 
-    /// Handles a request with an unknown outcome: after a backoff, the ShardMap is read and planned again.
+    /// Handles a request about the ShardMap whose outcome is unknown: after a backoff, the map is read and replanned.
     fn on_unknown(&mut self, now: Moment, rng: &mut Rng) {
         self.must_read = true;
         self.planned = None;
         self.backoff.on_failure(now, rng);
     }
 
-    /// Handles a confirmed write of the ShardMap: forgets the reports of refused writes that its new epochs (fencing
-    /// tokens) resolve, emits an event, and tells the other replicas the new version.
+    /// Handles a confirmed write of the ShardMap. Forgets the refused writes that its new epochs (fencing tokens)
+    /// resolve, and announces the new version to the other replicas by an empty message (`Hint`).
     fn on_written(&mut self, map: &Arc<ShardMapSpec>, context: &mut LeaderContext<'_>) {
         self.backoff.reset();
         self.recovery = None;
@@ -452,16 +446,13 @@ impl Leader {
     }
 }
 
-/// Returns whether a store refuses the writes of the owner in `grant`, after it has accepted a write of `holder` with
-/// `epoch` (the fencing token).
+/// Returns whether a store refuses the owner in `grant`, after a write of `holder` with `epoch` (a fencing token).
 pub(super) fn fences_out(epoch: Epoch, holder: &Holder, grant: &Grant) -> bool {
     epoch > grant.epoch || (epoch == grant.epoch && *holder != grant.owner)
 }
 
-/// Returns the stored ShardMap, if it is the one that this replica follows and nobody has seen a newer one.
-///
-/// A stored map that differs from the followed one has reused a version: it was deleted and created anew. No replica
-/// would follow it.
+/// Returns the API server's copy of the ShardMap, if it equals the one that this replica works by (`view.map`) and
+/// nobody has seen a newer one. A copy that differs was recreated with a reused version, which no replica accepts.
 fn current_map(view: &View) -> Option<&Arc<ShardMapSpec>> {
     let ObjectState::Present { record, .. } = &view.stored_map else {
         return None;

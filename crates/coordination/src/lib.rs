@@ -1,8 +1,6 @@
-//! Coordination decides which replica works on which bucket, and keeps two from ever working on the
-//! same one at once.
+//! Coordination decides which replica works on which bucket, and keeps two from ever working on the same one at once.
 //!
-//! Gossip makes it fast, compare-and-swap makes it agreed, the epoch makes it safe. Nothing that
-//! gossip says is ever needed for safety.
+//! Gossip makes it fast, compare-and-swap makes it agreed, the epoch makes it safe. Safety never depends on gossip.
 //!
 //! ```text
 //!  watch, answers ─▶ view ─┬─▶ register   its own member Lease: claims, renews, answers, ends

@@ -29,9 +29,8 @@ pub enum Body {
     Hint,
     /// Result of the sender's own attempts to reach another replica.
     Vote(Vote),
-    /// The sender has stopped work on buckets that are to move. It tells this to their next owners and to the
-    /// leader, and repeats it at intervals and at each new version of the ShardMap, as long as the ShardMap lists
-    /// the moves.
+    /// The sender has stopped work on buckets that are to move. It tells their next owners and the leader, and repeats
+    /// that at intervals and at each new version of the ShardMap, as long as the moves are listed.
     Released {
         /// Buckets on which the sender has stopped work, each with the epoch (fencing token) under which it wrote.
         buckets: Vec<(Bucket, Epoch)>,
@@ -51,34 +50,27 @@ pub enum Body {
     Load(Vec<(Bucket, u32)>),
     /// Question of a leader that recreates a lost ShardMap: what does the receiver remember of it?
     Recall {
-        /// Number of this question, by which the leader asks all replicas what they remember of a lost ShardMap.
-        /// Each answer [`Body::Remember`] repeats it, so that the leader can ignore answers to an earlier question.
+        /// Id of the query. Each answer ([`Body::Remember`]) repeats it.
         number: u64,
     },
-    /// Answer to a leader that has asked all replicas for a lost ShardMap ([`Body::Recall`]): the highest version
-    /// that the sender knows of, and its copy of the ShardMap.
+    /// Answer to [`Body::Recall`]: what the sender remembers of the lost ShardMap.
     Remember {
-        /// Number of the question that this message answers ([`Body::Recall`]: what is still known of a lost
-        /// ShardMap?). The leader ignores answers to an earlier question.
+        /// Id of the query that this message answers. The leader ignores answers to an earlier one.
         number: u64,
-        /// Highest version of the ShardMap that the sender has seen or heard of. Epochs of buckets count too,
-        /// because an epoch is the version at which the bucket was last assigned.
+        /// Highest version of the ShardMap that the sender has seen or heard of. Epochs are versions, and count too.
         highest: u64,
         /// Newest ShardMap that the sender remembers, if any.
         map: Option<Arc<ShardMapSpec>>,
     },
 }
 
-/// Result of the sender's own attempts to reach another replica. Replicas use the votes of a majority to decide
-/// which replica is dead or unreachable.
+/// Result of the sender's attempts to reach another replica. A majority of votes decides who is dead or unreachable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Vote {
-    /// Replica that the sender tried to reach, as `pod#incarnation`. The incarnation is a number that rises when
-    /// the pod restarts, so the vote doesn't count for the pod before or after a restart.
+    /// Replica that the sender tried to reach. The vote doesn't count for another incarnation of the same pod.
     pub suspect: Holder,
     /// The sender's link to the suspect. `Reached` withdraws an earlier vote.
     pub link: Link,
-    /// Time since the sender tried to reach the `suspect`, measured when this message was sent. The receiver
-    /// ignores a result that is too old.
+    /// Time between the attempt and the sending of this message. The receiver ignores a result that is too old.
     pub age: Duration,
 }

@@ -4,17 +4,15 @@ use std::{cmp::Ordering, fmt, str::FromStr, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-/// Maximum term, a ShardMap's version, a bucket's epoch or a pod's incarnation. It is below 2^52, so that JSON numbers
-/// hold it exactly.
+/// Maximum term, ShardMap version, epoch or incarnation. It is below 2^52, so that JSON numbers hold it exactly.
 pub const MOST: u64 = (1 << 52) - 1;
 
 /// Limit from which terms, versions, epochs and incarnations of other replicas and objects are ignored. New numbers
 /// must exceed all known ones, so a manual edit to nearly the maximum would otherwise leave none for the fleet.
 pub const REACHABLE: u64 = MOST - (1 << 20);
 
-/// Versions of the ShardMap from this limit on are ignored if another replica says that it has seen them. If the
-/// ShardMap is lost, the leader recreates it with a version that is up to some 2,000 higher than any that was seen.
-/// That version must still be below [`REACHABLE`], or it would be ignored itself.
+/// Limit from which ShardMap versions that other replicas report are ignored. A lost ShardMap is recreated up to some
+/// 2,000 versions above all that were seen, and must still be below [`REACHABLE`].
 pub const HEALABLE: u64 = REACHABLE - (1 << 12);
 
 /// A pod's name: a DNS subdomain, so `#` can't occur in it.
@@ -62,6 +60,8 @@ impl fmt::Display for Holder {
 impl FromStr for Holder {
     type Err = NotAHolder;
 
+    /// Parses a replica's identity `pod#incarnation`, such as `core-0#3`. A pod's name has at most 253 bytes, and the
+    /// incarnation (restart counter) is at most `MOST`, 2^52 − 1. The error quotes at most 300 characters.
     fn from_str(text: &str) -> Result<Self, NotAHolder> {
         let invalid = || NotAHolder(text.chars().take(300).collect());
         let (pod, number) = text.split_once('#').ok_or_else(invalid)?;
@@ -87,8 +87,8 @@ impl From<&Holder> for base::Holder {
     }
 }
 
-/// Compares the names of two builds: the greater one is newer. Runs of digits compare as numbers, so that `0.10.0`
-/// is newer than `0.9.1`. Leading zeros don't count.
+/// Compares two build versions, for sorting: `Greater` means that `one` is newer. They are compared token by token; a
+/// token is a number without its leading zeros, or any other byte. So `0.10.0` is newer than `0.9.1`.
 #[must_use]
 pub fn newer(one: &str, other: &str) -> Ordering {
     let (mut one, mut other) = (one.as_bytes(), other.as_bytes());
@@ -108,8 +108,7 @@ pub fn newer(one: &str, other: &str) -> Ordering {
     }
 }
 
-/// Splits the first part off the name of a build, such as `0.10.0`, so that two builds can be compared part by
-/// part. A part is a run of digits, without leading zeros, or one other byte. Returns the part and the rest.
+/// Splits a build version into its first token and the rest. A token is a number without leading zeros, or one byte.
 fn split_part(text: &[u8]) -> (&[u8], &[u8]) {
     let digits = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
     let (run, rest) = text.split_at_checked(digits.max(1)).unwrap_or((text, &[]));

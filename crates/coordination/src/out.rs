@@ -1,5 +1,4 @@
-//! Collects the output of a replica's coordination, in order: actions, requests to the API server with their
-//! purpose, and the time of the next call.
+//! Collects the output of a replica's coordination, in order: actions, API requests, and the time of the next call.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -21,7 +20,6 @@ pub(super) enum Purpose {
     Read,
     /// The request joins the fleet: it writes a new identity `pod#incarnation` into this pod's member Lease.
     Join,
-    /// The request renews this replica's member Lease.
     Renew,
     /// The request writes into this replica's member Lease that the replica leaves the fleet.
     Leave,
@@ -69,6 +67,7 @@ pub(super) struct Out {
 }
 
 impl Out {
+    /// Creates the empty queue of a replica's actions: API requests, messages to peers, and commands to its workers.
     pub(super) fn new(fleet: Arc<str>, protocol: u32) -> Self {
         Self {
             fleet,
@@ -81,8 +80,7 @@ impl Out {
         }
     }
 
-    /// Sets the highest version of the ShardMap that this replica has seen. Each message to another replica
-    /// mentions it, so that the other one learns of newer versions.
+    /// Sets the highest ShardMap version seen so far. Each message carries it, so that peers learn of newer versions.
     pub(super) const fn set_seen_version(&mut self, version: u64) {
         self.seen_version = version;
     }
@@ -109,6 +107,7 @@ impl Out {
         self.push(Action::Tell(event));
     }
 
+    /// Queues a message to another replica.
     pub(super) fn send(&mut self, to: &Holder, body: Body) {
         let message = Message {
             fleet: Arc::clone(&self.fleet),
@@ -129,7 +128,8 @@ impl Out {
             .any(|pending| pending.object == *object)
     }
 
-    /// Queues a request to the API server. The caller has checked that none about this object is in flight.
+    /// Queues an API request about a Lease or the ShardMap. `purpose` is kept to route and interpret the answer. The
+    /// caller has checked that no request about this object is in flight.
     pub(super) fn request(&mut self, now: Moment, object: Object, purpose: Purpose, op: Op) {
         self.last_id += 1;
         let id = RequestId(self.last_id);

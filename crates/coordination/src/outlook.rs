@@ -8,8 +8,7 @@ use super::{
     records::{Life, Member, MemberRecord, MemberState, ShardMapSpec},
 };
 
-/// Returns the ShardMap `map` as it will look once the leader has updated its list of members from the present
-/// member Leases `leases`: with new replicas, and with the present state of each.
+/// Predicts the ShardMap after the leader has updated its members, and their states, from the member Leases.
 #[must_use]
 pub fn outlook(map: &ShardMapSpec, leases: &[MemberRecord]) -> ShardMapSpec {
     let mut next = map.clone();
@@ -44,8 +43,7 @@ fn next_state(member: &Member, lease: &MemberRecord) -> MemberState {
     }
 }
 
-/// Returns whether the leader lets a replica join: it is Ready, in the leader's region, and its protocol version
-/// differs by at most one.
+/// Returns whether the leader lets a replica join: it is Ready, in its region, and at most one protocol version apart.
 fn may_join(leader: Option<&MemberRecord>, lease: &MemberRecord) -> bool {
     let is_compatible = leader.is_none_or(|leader| {
         leader.region == lease.region && leader.protocol.abs_diff(lease.protocol) <= 1

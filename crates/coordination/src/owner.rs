@@ -13,8 +13,7 @@
 //! it has stopped only at a map that names it and lists no move; it says that it has stopped only
 //! when its workers have. A map that names another ends its work at once.
 //!
-//! *Assumes* that exactly one [`super::port::Input::Released`] follows each
-//! [`Action::Release`], unless [`Action::Drop`] came first.
+//! *Assumes* exactly one [`super::port::Input::Released`] per [`Action::Release`], unless [`Action::Drop`] came first.
 //!
 //! *Still possible:* a pod that doesn't see the newest map works on. Its epoch is then an old one,
 //! and what stores its effects refuses it once the next owner has begun there.
@@ -41,9 +40,7 @@ use base::{Bucket, Epoch};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Working,
-    /// This pod's workers were told to stop work on the bucket.
     Stopping,
-    /// This pod's workers have stopped work on the bucket.
     Stopped,
 }
 
@@ -56,14 +53,12 @@ struct Work {
 #[derive(Clone, Debug)]
 pub(super) struct Owner {
     work: BTreeMap<Bucket, Work>,
-    /// ShardMap that this pod has carried out last, by starting and stopping work on buckets, and the pod's
-    /// identity `pod#incarnation` at that time. `None`: the pod must compare all its work with the ShardMap again.
+    /// ShardMap that this pod last reconciled its work with, and its identity then. `None`: it must reconcile again.
     applied: Option<(Arc<ShardMapSpec>, Holder)>,
     standby: Vec<Bucket>,
     /// When this pod reports again that it has stopped work on buckets that are to move.
     resend_at: Option<Moment>,
-    /// Since when this pod has buckets on which it has stopped work so that other pods can take them, and none of
-    /// them was taken. `None`: no bucket waits for another pod.
+    /// Since when stopped buckets wait for other pods, without any being taken. `None`: no bucket waits.
     stopped_since: Option<Moment>,
     /// True if this pod must stop work on all buckets, even on those that no other pod can take.
     stopping_all: bool,
@@ -71,6 +66,7 @@ pub(super) struct Owner {
 }
 
 impl Owner {
+    /// Creates the part of a replica that starts and stops work on buckets (shards). It holds none yet.
     pub(super) const fn new(protocol: Protocol) -> Self {
         Self {
             protocol,
@@ -126,6 +122,7 @@ impl Owner {
         self.applied = None;
     }
 
+    /// Abandons all buckets (shards) at once, without a handover, and clears the list of standby buckets.
     pub(super) fn drop_all(&mut self, out: &mut Out) {
         for bucket in std::mem::take(&mut self.work).into_keys() {
             out.push(Action::Drop { bucket });
@@ -155,7 +152,7 @@ impl Owner {
         };
         work.stage = Stage::Stopped;
         if let Some((map, me)) = self.applied.clone() {
-            // Only a bug that tests plant skips this call, so as to resume at the next version that lists the move.
+            // The bucket is reconciled again, since the map may have changed while the workers were stopping.
             let is_moving = map.moves.contains_key(&bucket);
             if !(is_moving && planted!(self.protocol, ResumesWhileMoving)) {
                 self.reconcile_bucket(&map, &me, bucket, out);
@@ -166,8 +163,8 @@ impl Owner {
         }
     }
 
-    /// Does nothing in production: the next owner of a bucket starts only when the ShardMap says so. With a bug that
-    /// tests plant, it starts as soon as the previous owner reports that it has stopped.
+    /// Does nothing in production: the next owner of a bucket (shard) starts only when the ShardMap says so. With an
+    /// injected test bug, it starts once the previous owner has stopped, using the map's version as its fencing token.
     pub(super) fn on_peer_released(
         &mut self,
         bucket: Bucket,
@@ -216,7 +213,8 @@ impl Owner {
         }
     }
 
-    /// Starts, stops or drops this pod's work on one bucket (shard), as the ShardMap demands.
+    /// Reconciles this pod's work on one bucket (shard) with the ShardMap: starts it (`Own`), stops it gracefully for a
+    /// handover (`Release`), or abandons it at once because it has another owner (`Drop`).
     fn reconcile_bucket(&mut self, map: &ShardMapSpec, me: &Holder, bucket: Bucket, out: &mut Out) {
         let Some(grant) = map.grants.get(&bucket).filter(|grant| grant.owner == *me) else {
             if self.work.remove(&bucket).is_some() {
@@ -246,6 +244,7 @@ impl Owner {
             }
             // Once the workers have stopped, this is decided again.
             (Some(work), _) if work.stage == Stage::Stopping => *work,
+            // A stopped bucket stays stopped.
             (Some(work), true)
                 if self.stopping_all || !planted!(self.protocol, ResumesWhileMoving) =>
             {
@@ -253,6 +252,7 @@ impl Owner {
             }
             // Epochs (fencing tokens) only rise. A lower one comes from a manual edit, and is ignored.
             (Some(work), false) if work.stage == Stage::Working && work.epoch >= epoch => *work,
+            // Work starts, resumes, or goes on under a higher epoch.
             (Some(_), true) | (Some(_) | None, false) => {
                 out.push(Action::Own { bucket, epoch });
                 Work {
@@ -293,8 +293,7 @@ impl Owner {
         }
     }
 
-    /// Returns the buckets on which this pod has stopped work. A pod that leads the fleet sends no message about
-    /// them, but records them itself.
+    /// Returns the buckets (shards) on which this pod has stopped work, each with its epoch (fencing token).
     pub(super) fn stopped(&self) -> impl Iterator<Item = (Bucket, Epoch)> {
         self.work
             .iter()
@@ -302,8 +301,9 @@ impl Owner {
             .map(|(bucket, work)| (*bucket, work.epoch))
     }
 
-    /// Returns the ShardMap's version if this pod has stopped all buckets (shards) that it must give away, but its
-    /// messages don't seem to reach the leader. The version then goes into the member Lease instead. Otherwise 0.
+    /// Returns the fallback acknowledgement of a handover, for the member Lease: the ShardMap's version, or 0 for none.
+    /// It is given once this pod has stopped all buckets (shards) that it must give away, if the leader can't be
+    /// reached or hasn't reacted to messages within one resend interval (`timing.repeat`).
     pub(super) fn ack_version(&self, now: Moment, view: &View) -> u64 {
         let (Some((map, me)), Some(since)) = (&self.applied, self.stopped_since) else {
             return 0;
@@ -323,7 +323,8 @@ impl Owner {
         if all_stopped { map.version } else { 0 }
     }
 
-    /// Repeats at intervals the report that this pod has stopped work on buckets (shards), since messages may be lost.
+    /// Acknowledges again to the leader and the next owners that this pod has stopped work on moving buckets (shards).
+    /// Messages may be lost, so this repeats every `timing.repeat`.
     fn resend_acks(&mut self, now: Moment, view: &View, out: &mut Out) {
         let stopped = self.work.values().any(|work| work.stage == Stage::Stopped);
         if !stopped {
@@ -342,7 +343,8 @@ impl Owner {
         }
     }
 
-    /// Tells this pod's workers which buckets the pod takes when their owners die, if that has changed.
+    /// Tells the workers, on a change, for which buckets (shards) to keep caches warm: those of other pods for which
+    /// this pod is the standby or the planned next owner.
     fn update_standby(
         &mut self,
         view: &View,

@@ -1,5 +1,4 @@
-//! Defines all inputs and outputs of a replica's coordination: the whole interface between the protocol and the
-//! outside.
+//! Defines all inputs and outputs of a replica's coordination.
 //!
 //! ```text
 //!            Input ──▶ ┌─────────┐ ──▶ Action::Request ──▶ API server (Lease, Lease, ShardMap)
@@ -8,10 +7,9 @@
 //!  worker, operator    └─────────┘ ──▶ Action::Tell ─────▶ logs, metrics, status
 //! ```
 //!
-//! Time, randomness and identity are parameters. `Replica::handle(now, input)` takes one input,
-//! `handle_timeout(now)` may be called at any time (a spurious call does nothing),
-//! `poll_action()` is drained after each of both, `poll_timeout()` says when to call next.
-//! Production and the simulator drive the same code through these types.
+//! Time, randomness and identity are parameters. `Replica::handle(now, input)` takes one input, `handle_timeout(now)`
+//! may be called at any time (a spurious call does nothing), `poll_action()` is drained after each of both,
+//! `poll_timeout()` says when to call next. Production and the simulator drive the same code through these types.
 
 use std::{sync::Arc, time::Duration};
 
@@ -70,8 +68,7 @@ pub enum Record {
     Leader(LeaderRecord),
     Member(MemberRecord),
     Map(Arc<ShardMapSpec>),
-    /// The object exists but can't be decoded, for example after a manual edit. Replicas ignore its content, but
-    /// know its `resourceVersion`, so that they can overwrite it.
+    /// The object can't be decoded, as after a manual edit. Replicas use only its `resourceVersion`, to overwrite it.
     Malformed(Arc<str>),
 }
 
@@ -94,8 +91,7 @@ pub enum Op {
     /// Replaces the object, if it still has this version.
     Replace {
         record: Record,
-        /// `resourceVersion` that the Lease or ShardMap had when this replica read it. If somebody has changed the
-        /// object since, the API server refuses the write.
+        /// Version of the object when it was read. If it has changed since, the API server refuses the write.
         resource_version: ResourceVersion,
     },
     /// Deletes this very object, if it still has this version.
@@ -124,8 +120,7 @@ pub enum Answer {
     Conflict,
     /// The API server refuses the request (a CRD rule, a policy, RBAC); nothing was changed.
     Refused(Arc<str>),
-    /// No answer came, or one that leaves the result open (time-out, 5xx, 429). The request may have been carried
-    /// out, may still be, or never will.
+    /// The outcome is unknown (time-out, 5xx, 429): the request may have been carried out, may still be, or never will.
     Unknown,
 }
 
@@ -148,41 +143,35 @@ pub enum Input {
         request: RequestId,
         answer: Answer,
     },
-    /// A Kubernetes watch shows a new state of a Lease or of the ShardMap. `None`: the object was deleted. The
-    /// caller passes these events on in the order in which the watch shows them.
+    /// A watch shows a new state of a Lease or the ShardMap (`None`: deleted). The caller keeps the watch's order.
     Seen {
         object: Object,
         stored: Option<Stored>,
     },
     /// This replica knows the current ShardMap, as a bookmark of the watch or a consistent list has confirmed.
     Current,
-    /// State of this replica's link to another one. The caller must pass on each new result at once, and repeat it at
-    /// least every 500 ms, because it is valid for only 1 s; [`Link::Reached`] needn't be repeated once
-    /// [`Replica::links`](super::replica::Replica::links) has it. The input is ignored as long as a Lease or the
-    /// ShardMap says that the other replica is dead.
+    /// Reachability of another replica. The caller passes on each new result at once, and repeats it at least every 500
+    /// ms, because it is valid for only 1 s; [`Link::Reached`] needn't be repeated once
+    /// [`Replica::links`](super::replica::Replica::links) has it. The input is ignored for a replica known to be dead.
     Link {
         holder: Holder,
         link: Link,
     },
-    /// Message of another replica. It may be late, doubled, reordered, or come from a replica that was declared
-    /// dead.
+    /// Message of another replica. It may be late, doubled, reordered, or from a replica that was declared dead.
     Message {
-        /// Replica that claims to be the sender, as `pod#incarnation`. Its certificate proves the name of its pod,
-        /// but not the incarnation, a number that rises when the pod restarts or is declared dead.
+        /// Replica that claims to be the sender. Its certificate proves the name of its pod, but not the incarnation.
         from: Holder,
         message: super::message::Message,
     },
     /// Measured loads of buckets that this pod owns, for the assignment.
     Load(Vec<(Bucket, u32)>),
-    /// This pod's workers have stopped work on the bucket: nothing is in flight, everything that
-    /// was finished is committed to the journal.
+    /// This pod's workers have stopped work on the bucket: nothing is in flight, and all finished work is committed.
     Released {
         bucket: Bucket,
         /// Epoch (fencing token) under which the workers wrote. A report about an earlier epoch is ignored.
         epoch: Epoch,
     },
-    /// A gateway's journal or an Ingestor's status has refused a write of this pod, because it has accepted one
-    /// under a higher epoch, or under the same epoch from another replica.
+    /// A journal or a status has refused this pod's write: it has a higher epoch, or the same from another replica.
     Fenced {
         bucket: Bucket,
         /// Epoch (fencing token) that the journal or the status had stored when it refused this pod's write.
@@ -195,11 +184,9 @@ pub enum Input {
     Surveyed(Epoch),
     /// This pod's caches are filled: it may get buckets and lead.
     Ready,
-    /// The process got SIGTERM: the replica gives its buckets and the leadership to others, and ends with
-    /// [`Action::Ended`].
+    /// The process got SIGTERM: the replica gives its buckets and the leadership away, and ends with [`Action::Ended`].
     Drain,
-    /// An operator drains this pod: it gives its buckets and the leadership to others, and stays without buckets
-    /// until [`Input::Undrain`].
+    /// An operator cordons this pod: it gives its buckets and the leadership away, until [`Input::Undrain`].
     Vacate,
     Undrain,
 }
@@ -208,8 +195,7 @@ pub enum Input {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Send a request to the API server. Exactly one [`Input::Answer`] must come back, [`Answer::Unknown`] after
-    /// [`super::timing::Timing::request`] at the latest. A replica makes no second request about an object before
-    /// the first is answered.
+    /// [`super::timing::Timing::request`] at the latest. At most one request about each object is in flight.
     Request {
         id: RequestId,
         object: Object,
@@ -223,16 +209,13 @@ pub enum Action {
         to: Holder,
         message: super::message::Message,
     },
-    /// Work on the bucket under this epoch: subscribe to its events, claim it, and write results. If the workers do
-    /// so already, they only change the epoch, without a pause.
+    /// Subscribe to the bucket's events, claim it, and write results. Running workers change the epoch without a pause.
     Own {
         bucket: Bucket,
-        /// Epoch with which the workers mark all writes for the bucket, so that writes of earlier owners can be
-        /// refused.
+        /// Fencing token for all of the bucket's writes, so that writes of earlier owners can be refused.
         epoch: Epoch,
     },
-    /// Stop work on the bucket: start nothing new, finish what is in flight, commit, then answer with
-    /// [`Input::Released`].
+    /// Stop work on the bucket: start nothing new, finish what is in flight, commit, then report [`Input::Released`].
     Release {
         bucket: Bucket,
         /// Epoch that the bucket has at present: the number that this pod's workers add to their writes for it.
@@ -243,22 +226,17 @@ pub enum Action {
         /// Bucket that this pod doesn't own any more.
         bucket: Bucket,
     },
-    /// Allow or forbid this pod's workers to begin writes to the API server and to gateways' journals. They are
-    /// forbidden while the pod can't confirm that it still owns its buckets.
+    /// Allow or forbid the workers to begin writes. They may not while the pod can't confirm that it owns its buckets.
     Gate {
-        /// `true`: the workers, which process the events of this pod's buckets, may begin writes. `false`: they
-        /// must wait, but finish the writes that are under way.
+        /// `false`: the workers must wait, but finish the writes that are under way.
         open: bool,
     },
-    /// Prepare to take over these buckets when their owners die. The workers keep their caches for them filled,
-    /// such as the compiled rules of the buckets' Ingestors.
+    /// Keep caches, such as the Ingestors' compiled rules, warm for these buckets, to take over when their owners die.
     Standby(Vec<Bucket>),
-    /// Introduce this replica to the others under this identity `pod#incarnation` from now on. In the gossip
-    /// protocol, by which replicas notice whether others live, the old identity leaves and the new one joins.
+    /// Act under this identity `pod#incarnation` from now on. In gossip, the old identity leaves and the new one joins.
     Became(Holder),
     /// End the process: the replica has left the fleet, or the drain's deadline has passed.
     Ended,
-    /// Report something that has happened, such as a new leader, in logs and metrics for the people who run the
-    /// fleet. Nothing else depends on it.
+    /// Report an event, such as a new leader, in logs and metrics. Nothing else depends on it.
     Tell(super::event::Event),
 }

@@ -18,8 +18,7 @@ use base::Bucket;
 pub enum FleetChange {
     /// The preview assumes that the pod with this name is gone.
     Without(PodName),
-    /// This many pods are added. They have the newest build, take the usual share of the load (a weight of 100),
-    /// and are in the zones with the fewest pods.
+    /// This many pods are added, with the newest build and a weight of 100, in the zones with the fewest pods.
     Add(u16),
     /// Every pod of a zone is gone.
     ZoneDown(Arc<str>),
@@ -28,8 +27,7 @@ pub enum FleetChange {
 #[doc(hidden)]
 pub use FleetChange as Change;
 
-/// Error: the pod or zone whose loss should be tried out doesn't exist, so it wasn't computed which buckets would
-/// move.
+/// Error: the pod or zone whose loss should be previewed doesn't exist.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoSuch {
     /// No active replica has a pod with this name.
@@ -76,8 +74,7 @@ pub struct Diff {
 }
 
 impl Diff {
-    /// Returns how many buckets have different owners in the two assignments that were compared, and the sum of the
-    /// loads of these buckets.
+    /// Returns the number and the total load of the buckets whose owners differ between the two assignments.
     #[must_use]
     pub fn moved(&self) -> Share {
         self.shifts
@@ -128,7 +125,8 @@ pub fn diff(
     diff
 }
 
-/// Returns which buckets would move if this change happened to the fleet, and everything else stayed as it is.
+/// Returns which buckets (shards) would move if the fleet lost a pod (`Without`) or a zone, or gained pods (`Add`).
+/// `input` describes the present fleet, its owners and its loads.
 ///
 /// # Errors
 /// The pod or zone in `change` doesn't exist in the fleet.
@@ -173,7 +171,7 @@ pub fn owners(layout: &Layout) -> BTreeMap<Bucket, Holder> {
     layout.iter().map(owner).collect()
 }
 
-/// Removes the pods for which `gone` is true from the candidates, and notes their zones. `None`: no pod matched.
+/// Removes the matching pods from those that may own buckets, and notes their zones. `None`: no pod matched.
 fn remove_pods(wanted: &mut Wanted, gone: impl Fn(&Holder, &Candidate) -> bool) -> Option<()> {
     let (gone, left) = std::mem::take(&mut wanted.candidates)
         .into_iter()
@@ -191,7 +189,8 @@ fn remove_pods(wanted: &mut Wanted, gone: impl Fn(&Holder, &Candidate) -> bool) 
 /// Weight of a replica for which none is configured.
 const USUAL_WEIGHT: u32 = 100;
 
-/// Adds a made-up pod to the candidates: with the next free number, the newest build, and in the emptiest zone.
+/// Adds a made-up pod to those that may own buckets (shards), to preview a scale-up. It gets the next free ordinal, the
+/// newest build (`newer` compares versions), and the zone with the fewest pods.
 fn add_pod(wanted: &mut Wanted) {
     let pods: BTreeSet<&str> = wanted
         .candidates

@@ -1,65 +1,54 @@
-//! Deliberate mistakes for tests. Each breaks one rule of the coordination at the very line that keeps it, to prove
-//! that the simulator would notice.
+//! Bugs that tests inject. Each breaks one rule at the line that keeps it, to prove that the simulator would notice.
 //!
-//! Outside tests there are none, and `planted!` is `false` at compile time.
+//! Outside tests there are none, and `injected_bug!` is `false` at compile time.
 
-/// Deliberate mistake for tests: each variant breaks one rule of the coordination between replicas.
+/// Bug that a test injects: each variant breaks one rule of the coordination between replicas.
 #[cfg(any(test, feature = "testing"))]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Mutation {
-    /// Planted bug for tests: the leader renews its Lease without a `resourceVersion`, and overwrites the holder.
+    /// The leader renews its Lease without a `resourceVersion`, and overwrites the holder.
     RenewWithoutCas,
-    /// Planted bug for tests: a replica takes the leader Lease without a `resourceVersion`, as the crate
-    /// `kube-leader-election` does. So it may overwrite another replica that has just taken the Lease.
+    /// The leader Lease is taken without a `resourceVersion`, as by `kube-leader-election`, perhaps from a new holder.
     TakeByPatch,
-    /// Planted bug for tests: a replica compares the time in a Lease with its own clock to decide whether the Lease has
-    /// expired, although the clocks of two machines may differ.
+    /// A Lease expires by comparing its time with the local clock, although the clocks of two machines may differ.
     WallClocks,
-    /// Planted bug for tests: the leader gives a bucket to its next owner before the present one has stopped.
+    /// The leader gives a bucket to its next owner before the present one has stopped.
     SkipAcknowledgement,
-    /// Planted bug for tests: the next owner of a bucket starts work when the
-    /// present one reports that it has stopped, before the ShardMap gives it the bucket.
+    /// The next owner of a bucket starts when the present one has stopped, before the ShardMap gives it the bucket.
     StartOnAcknowledgement,
-    /// Planted bug for tests: a replica declares another one dead even if that one has renewed its member Lease
-    /// meanwhile. The correct write names the version of the Lease that was read, and so fails.
+    /// A replica is declared dead without a `resourceVersion`, so even if it has renewed its member Lease meanwhile.
     MarkWithoutVersion,
-    /// Planted bug for tests: a replica that was declared dead goes on under the same identity `pod#incarnation`. The
-    /// correct code raises the incarnation, so that nobody takes the replica for the dead one.
+    /// A replica that was declared dead keeps its incarnation, so others can't tell it from the dead one.
     MarkedGoesOn,
-    /// Planted bug for tests: a new leader derives the number of its leadership (the term) from the leader Lease alone.
-    /// If the Lease was deleted, the ShardMap or an earlier leadership may already have that number.
+    /// A new leader derives its term from the leader Lease alone. If the Lease was deleted, a term may be reused.
     TermFromLeaseAlone,
-    /// Planted bug for tests: a recreated ShardMap begins at version 1.
+    /// A recreated ShardMap begins at version 1.
     VersionRestarts,
-    /// Planted bug for tests: a restarted process reuses the identity `pod#incarnation` in the pod's member Lease. The
-    /// correct code raises the incarnation by one.
+    /// A restarted process reuses the incarnation in the pod's member Lease, instead of raising it.
     IncarnationReused,
-    /// Planted bug for tests: one vote is enough to declare a replica dead.
+    /// One vote is enough to declare a replica dead.
     MinorityMarks,
-    /// Planted bug for tests: a replica takes the Leases of others for expired
-    /// although it had no contact with the API server, and so couldn't see that they were renewed.
+    /// Leases of others expire while this replica has no contact with the API server, and so can't see renewals.
     ClocksRunThroughOutage,
-    /// Planted bug for tests: messages are accepted from a replica that was declared dead or replaced.
+    /// Messages are accepted from a replica that was declared dead or replaced.
     OldMessageAccepted,
-    /// Planted bug for tests: workers go on writing while the pod can't confirm that it still owns its buckets.
+    /// Workers go on writing while the pod can't confirm that it still owns its buckets.
     GateStaysOpen,
-    /// Planted bug for tests: an owner that has stopped work on a bucket, so that
-    /// another replica can take it, starts again before the move is over.
+    /// An owner that has stopped work on a moving bucket starts again before the move is over.
     ResumesWhileMoving,
-    /// Planted bug for tests: a replica follows a ShardMap that is older than one seen before.
+    /// A replica adopts a ShardMap that is older than one seen before.
     OlderMapFollowed,
-    /// Planted bug for tests: a lost answer of the API server counts as success.
+    /// A lost answer of the API server counts as success.
     UnknownIsDone,
-    /// Planted bug for tests: a replica that has answered that it lives is declared dead all the same.
+    /// A replica that has answered that it lives is declared dead all the same.
     AnswerIgnored,
-    /// Planted bug for tests: a draining pod leaves the fleet before other pods have taken its buckets.
+    /// A draining pod leaves the fleet before other pods have taken its buckets.
     EarlyGoodbye,
-    /// Planted bug for tests: a deposed leader may become leader again at once, before the leader Lease expires.
+    /// A deposed leader may become leader again at once, before the leader Lease expires.
     NoDamping,
-    /// Planted bug for tests: a replica doesn't tell the leader that a journal or a status has refused its write. So
-    /// the bucket gets no new epoch (fencing token) under which the writes would be accepted.
+    /// The leader isn't told that a journal or a status has refused a write, so the bucket gets no new epoch.
     FencedUntold,
-    /// Planted bug for tests: a bucket changes its owner but not its epoch, so the old owner's writes aren't refused.
+    /// A bucket changes its owner but not its epoch, so the old owner's writes aren't refused.
     EpochKept,
 }
 
@@ -100,7 +89,7 @@ pub struct Protocol {
 
 #[cfg(any(test, feature = "testing"))]
 impl Protocol {
-    /// Creates the rules for the coordination with one deliberate mistake, for a test.
+    /// Injects one bug into the coordination protocol, for a mutation test.
     #[must_use]
     pub const fn with(broken: Mutation) -> Self {
         Self {
@@ -113,7 +102,7 @@ impl Protocol {
     }
 }
 
-/// Returns whether a test has planted this mistake in the coordination: `planted!(protocol, Name)`.
+/// Returns whether a test has injected this bug: `injected_bug!(test_hooks, Name)`. In production it is `false`.
 macro_rules! planted {
     ($protocol:expr, $name:ident) => {{
         #[cfg(any(test, feature = "testing"))]

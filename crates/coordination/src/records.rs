@@ -19,13 +19,11 @@ pub struct LeaderRecord {
     pub holder: Option<Holder>,
     /// UID of the Pod that last wrote the leader Lease.
     pub pod_uid: Arc<str>,
-    /// Number of this leadership, below 2^52. It is stored in `leaseTransitions`, or in an annotation if it exceeds
-    /// 32 bits.
+    /// Number of this leadership, below 2^52. It is in `leaseTransitions`, or in an annotation if it exceeds 32 bits.
     pub term: u64,
     /// Number of renewals of the leader Lease. It makes each renewal change the Lease, whatever clocks say.
     pub renewals: u64,
-    /// Time at which the leader Lease was last written, by the writer's clock (`renewTime`). It is for people, and
-    /// never compared.
+    /// Time of the last write, by the writer's clock (`renewTime`). It is for people, and never compared.
     pub renewed: Moment,
     /// Replica that should take the released leader Lease first.
     pub heir: Option<Holder>,
@@ -35,15 +33,13 @@ pub struct LeaderRecord {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Life {
     Live,
-    /// Another replica has declared this one dead. It may come back only under a new identity, with the next
-    /// incarnation.
+    /// Another replica has declared this one dead. It may come back only with the next incarnation.
     Marked,
     /// The replica has left the fleet by itself.
     Gone,
 }
 
-/// Question whether a replica lives, which another one writes into its member Lease. The replica answers by a
-/// renewal, which removes the question.
+/// Question whether a replica lives, which another one writes into its member Lease. A renewal answers and removes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Challenge {
     pub by: Holder,
@@ -53,8 +49,7 @@ pub struct Challenge {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberRecord {
     pub holder: Holder,
-    /// Random number by which a process recognizes its own Lease. The incarnation isn't enough for that: it begins
-    /// anew if somebody deletes the Lease.
+    /// Random nonce by which a process recognizes its own Lease. The incarnation restarts if the Lease is deleted.
     pub claim: u64,
     /// UID of the replica's Pod.
     pub pod_uid: Arc<str>,
@@ -76,14 +71,12 @@ pub struct MemberRecord {
     pub seen: u64,
     /// Highest term that the replica has seen or heard of.
     pub term: u64,
-    /// Version of the ShardMap that told this replica to give buckets away, once it has stopped work on all of
-    /// them. It is written only if the replica's messages about that don't seem to reach the leader, which then
-    /// reads it here. Otherwise it is 0.
+    /// Version of the ShardMap that told this replica to give buckets away, once it has stopped work on all of them. It
+    /// is 0 unless the replica's messages about that don't seem to reach the leader.
     pub released: u64,
     /// Number of renewals of the member Lease. It makes each renewal change the Lease, whatever clocks say.
     pub renewals: u64,
-    /// Time at which the member Lease was last written, by the writer's clock (`renewTime`). It is for people, and
-    /// never compared.
+    /// Time of the last write, by the writer's clock (`renewTime`). It is for people, and never compared.
     pub renewed: Moment,
     pub life: Life,
     /// Question whether the replica lives, until it is answered. `None`: nobody asks.
@@ -97,19 +90,16 @@ pub enum MemberState {
     Active,
     /// The replica gets no buckets, and keeps its own until others take them.
     Draining,
-    /// The replica lives, but most others can't reach it. Its buckets are moved to other replicas, and it gets no
-    /// new ones.
+    /// The replica lives, but most others can't reach it. Its buckets move away, and it gets no new ones.
     Unreachable,
-    /// The replica is dead and owns nothing. A process of the same pod may join the fleet only as a new replica,
-    /// with a higher incarnation, the number after `#` in a replica's identity `pod#incarnation`.
+    /// The replica is dead and owns nothing. Its pod may rejoin only with a higher incarnation.
     Down,
 }
 
 /// A replica in the ShardMap's list of members; its pod is the key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Number that rises each time that the pod restarts or is declared dead. With the pod's name it identifies the
-    /// replica, as `pod#incarnation`.
+    /// Number after `#` in the replica's identity. It rises each time that the pod restarts or is declared dead.
     pub incarnation: u64,
     pub zone: Arc<str>,
     pub weight: u32,
@@ -117,9 +107,8 @@ pub struct Member {
 }
 
 impl Member {
-    /// Creates the entry of a new member in the ShardMap from its Lease. A weight outside the ShardMap's limits,
-    /// which only a manual edit can cause, becomes the nearest one within them: otherwise the whole ShardMap would
-    /// be refused.
+    /// Creates a new member's entry in the ShardMap from its Lease. The weight is clamped to the ShardMap's limits,
+    /// since a manually edited one would otherwise make the API server refuse the whole ShardMap.
     #[must_use]
     pub fn joined(lease: &MemberRecord) -> Self {
         Self {
@@ -143,14 +132,11 @@ pub struct Grant {
 /// How urgently the owner of a moving bucket is asked to stop work on it, from a request to removal by force.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Stage {
-    /// The owner is asked to finish its work on the bucket and to start nothing new there. If it hasn't stopped
-    /// within 10 s, it is warned.
+    /// The owner is asked to finish its work on the bucket and to start nothing new. It has 10 s for that.
     Ask,
-    /// The leader has asked the owner to stop work on the bucket, and now warns it, because it hasn't done so
-    /// within 10 s. If the owner doesn't stop within 5 s more, the bucket goes to its next owner all the same.
+    /// The owner hasn't stopped in time. After 5 s more, the bucket goes to its next owner all the same.
     Warn,
-    /// The bucket is taken although the owner hasn't reported that it stopped; what the owner still writes is
-    /// refused.
+    /// The bucket is taken although the owner hasn't reported that it stopped. Its further writes are refused.
     Fence,
 }
 
@@ -176,8 +162,7 @@ pub struct ShardMapSpec {
     /// Leader that wrote this ShardMap.
     pub leader: Holder,
     pub buckets: u16,
-    /// Replicas of the fleet, by the names of their pods. A pod that has restarted is listed only once, with its
-    /// latest incarnation, the number that rises at each restart.
+    /// Replicas of the fleet, by the names of their pods. Each pod is listed once, with its latest incarnation.
     pub members: BTreeMap<PodName, Member>,
     /// Owner of each bucket. A bucket without a live owner gets another in the next version of the ShardMap.
     pub grants: BTreeMap<Bucket, Grant>,
@@ -185,8 +170,7 @@ pub struct ShardMapSpec {
 }
 
 impl MemberState {
-    /// Returns whether a replica in this state counts when a majority decides who is dead: one that is Down or
-    /// Unreachable doesn't.
+    /// Returns whether a replica in this state counts when a majority decides who is dead.
     #[must_use]
     pub const fn votes(self) -> bool {
         matches!(self, Self::Active | Self::Draining)
@@ -209,11 +193,12 @@ impl ShardMapSpec {
             .map(|member| member.state)
     }
 
-    /// Returns whether the ShardMap has only values that are possible in a fleet with this many buckets.
+    /// Validates the ShardMap for a fleet with this many buckets (shards). A bucket's epoch is the version at which it
+    /// was assigned, so it can't exceed the present version.
     #[must_use]
     pub fn is_sound(&self, buckets: u16) -> bool {
         let in_range = |bucket: &Bucket| bucket.0 < self.buckets;
-        // Each successor needs a higher number, so numbers near the maximum (from `REACHABLE` on) are invalid.
+        // `REACHABLE` is an exclusive limit just below the maximum, which leaves higher numbers for successors.
         self.version < REACHABLE
             && self.term < REACHABLE
             && self.buckets == buckets

@@ -1,10 +1,8 @@
-//! Tells the leader about this pod's writes that a journal or a status has refused, until the `ShardMap` has a
-//! higher epoch than the accepted one.
+//! Tells the leader about this pod's writes that a journal or a status refuses, until their bucket has a higher epoch.
 //!
-//! *Guarantee:* as long as the map grants a bucket to this pod under an epoch that a store has
-//! passed, the leader of the moment hears of it again and again: one message may be lost, and there
-//! may be no leader when the first is sent. A pod that the map doesn't name as the owner just
-//! stops.
+//! *Guarantee:* as long as the map grants a bucket to this pod under an epoch that a store has passed, the leader of
+//! the moment hears of it again and again: one message may be lost, and there may be no leader when the first is sent.
+//! A pod that the map doesn't name as the owner just stops.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +16,7 @@ use super::{
 };
 use base::{Bucket, Epoch};
 
-/// Buckets for which a gateway's journal or an Ingestor's status refuses this pod's writes, because another replica has
-/// written there with the same or a higher epoch (fencing token). `by_bucket` has that epoch and replica.
+/// Buckets whose writes by this pod a journal or a status refuses, with the epoch and replica that are stored there.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Refusals {
     by_bucket: BTreeMap<Bucket, (Epoch, Holder)>,
@@ -28,8 +25,8 @@ pub(super) struct Refusals {
 }
 
 impl Refusals {
-    /// Records that a journal or a status has refused this pod's write for a bucket, because it has accepted
-    /// `epoch` from the replica `holder`.
+    /// Records that this pod's write for a bucket (shard) was fenced out: `writer` has written to the same journal or
+    /// Ingestor status with `epoch` (a fencing token). Clearing `resend_at` makes the report to the leader due at once.
     pub(super) fn add(&mut self, bucket: Bucket, epoch: Epoch, holder: &Holder) {
         let is_new = self
             .by_bucket
@@ -46,9 +43,8 @@ impl Refusals {
         *self = Self::default();
     }
 
-    /// Reports to the leader, at intervals, the buckets (shards) whose writes are refused for an outdated epoch
-    /// (fencing token), until the ShardMap gives them a higher one or another owner. `leader` is `Some` if this replica
-    /// leads.
+    /// Tells the leader every `timing.repeat` which of this pod's buckets (shards) are fenced out, until the ShardMap
+    /// gives them a higher epoch (fencing token) or another owner. `leader` is `Some` if this replica leads.
     pub(super) fn step(
         &mut self,
         now: Moment,
@@ -80,7 +76,7 @@ impl Refusals {
                     out.send(&leader.clone(), body);
                 }
             }
-            // An epoch near the maximum can never be exceeded, so it is reported only once.
+            // An epoch near the maximum (from `REACHABLE` on) can never be exceeded, so it is reported only once.
             self.by_bucket.retain(|_, (epoch, _)| epoch.0 < REACHABLE);
             self.resend_at = Some(now.after(view.timing.repeat));
         }

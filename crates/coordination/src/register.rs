@@ -1,10 +1,9 @@
 //! Claims, renews and ends this replica's own member Lease, which shows that the replica lives.
 //!
-//! *Guarantees:* a process acts as a holder only after a compare-and-swap that named it, with a
-//! claim of its own, was *confirmed*. An incarnation whose answer was lost is never used: the next
-//! one is taken instead. Every renewal is a compare-and-swap on the version that was last
-//! confirmed, so one that arrives late changes nothing. A holder that sees itself marked,
-//! superseded or Down never renews as that holder again.
+//! *Guarantees:* a process acts as a holder only after a compare-and-swap that named it, with a claim of its own, was
+//! *confirmed*. An incarnation whose answer was lost is never used: the next one is taken instead. Every renewal is a
+//! compare-and-swap on the version that was last confirmed, so one that arrives late changes nothing. A holder that
+//! sees itself marked, superseded or Down never renews as that holder again.
 //!
 //! *Assumes* that two processes don't draw the same claim (64 bits at random).
 //!
@@ -43,20 +42,17 @@ enum Phase {
 enum OwnLease {
     /// This replica's member Lease must be read: nothing is known of it, or an answer was lost.
     Unknown,
-    /// This replica has no member Lease.
     Absent,
     /// This replica's member Lease exists, at this version and with this content (`None`: unreadable).
     Present(ResourceVersion, Option<MemberRecord>),
 }
 
-/// Writes this replica's own member Lease: to join the fleet, to show every few seconds that the replica lives, and
-/// to leave.
+/// Writes this replica's own member Lease: to join the fleet, to show every few seconds that it lives, and to leave.
 #[derive(Clone, Debug)]
 pub(super) struct Membership {
     phase: Phase,
     lease: OwnLease,
-    /// True if this replica's member Lease must be read again, since a watch showed something unexpected. The answer to
-    /// a read that is already under way may be older than that.
+    /// True if a watch showed something unexpected. A read that is under way may be older, so another one is needed.
     must_read: bool,
     nonce: u64,
     /// Highest incarnation, the number after `#` in `core-0#3`, that this process has had or tried to get.
@@ -64,12 +60,12 @@ pub(super) struct Membership {
     renewals: u64,
     /// When the last confirmed renewal of this replica's member Lease was sent.
     renewed_at: Option<Moment>,
-    /// When this replica's member Lease must be renewed next.
     renew_at: Moment,
     backoff: Backoff,
 }
 
 impl Membership {
+    /// Creates the state before joining the fleet. By the random nonce, the process recognizes its own member Lease.
     pub(super) fn new(view: &View, rng: &mut Rng) -> Self {
         Self {
             phase: Phase::Joining,
@@ -84,7 +80,7 @@ impl Membership {
         }
     }
 
-    /// Begins to leave the fleet, once this replica owns no buckets. The next write of its member Lease announces that.
+    /// Makes the next write of the member Lease say that this replica has left. The caller has given up all buckets.
     pub(super) fn leave(&mut self) {
         if self.phase == Phase::Live {
             self.phase = Phase::Leaving;
@@ -127,6 +123,7 @@ impl Membership {
         if let Some(death) = self.death_in_lease(view, record) {
             return Some(death);
         }
+        // `claim` is the writer's nonce. A `challenge` is another replica's request for proof that this one lives.
         let is_own_write = record.claim == self.nonce
             && record.renewals <= self.renewals
             && record.challenge.is_none();
@@ -148,12 +145,13 @@ impl Membership {
         if record.claim != self.nonce {
             return Some(Death::Superseded);
         }
+        // `Marked` means that another replica has declared this one dead.
         let marked = matches!(record.life, Life::Marked) && !planted!(view.protocol, MarkedGoesOn);
         let gone = record.life == Life::Gone && self.phase == Phase::Live;
         (marked || gone).then_some(Death::Marked)
     }
 
-    /// Returns why this replica's identity `pod#incarnation` is over, if the ShardMap says so.
+    /// Returns `Death::Down` if the ShardMap lists this replica as dead, or its pod with a later incarnation (restart).
     pub(super) fn death_in_map(view: &View) -> Option<Death> {
         let (holder, map) = (view.identity.as_ref()?, view.map.as_ref()?);
         let member = map.members.get(&holder.pod)?;
@@ -174,8 +172,8 @@ impl Membership {
         };
     }
 
-    /// Sends the next request about this replica's own member Lease, if one is due. Returns why the replica's
-    /// identity `pod#incarnation` is over, if it is.
+    /// Queues the next request about this replica's member Lease, if one is due: to read it, join, renew, or leave
+    /// (`Life::Gone`). Returns a `Death` if the replica may have been declared dead, and so needs a new identity.
     pub(super) fn step(&mut self, now: Moment, view: &View, out: &mut Out) -> Option<Death> {
         if self.phase == Phase::Ended {
             return None;
@@ -212,6 +210,7 @@ impl Membership {
     /// Joins the fleet by writing the identity `pod#incarnation` into this pod's member Lease. The incarnation must
     /// exceed those of the pod's earlier processes. The ShardMap may still name one, so it must have been read first.
     fn join(&mut self, now: Moment, view: &View, out: &mut Out) {
+        // A drain that no operator has asked for comes from SIGTERM. Such a process doesn't join any more.
         let terminating = view.draining && !view.cordoned;
         if matches!(view.stored_map, super::view::ObjectState::Unread) || terminating {
             return;
@@ -224,6 +223,7 @@ impl Membership {
             .map
             .as_ref()
             .map_or(0, |map| map.incarnation(&view.me.pod));
+        // 0 stands for none. Numbers near the limit `REACHABLE` are ignored, since they leave no valid one above.
         let highest = [in_lease, in_map, self.incarnation]
             .into_iter()
             .filter(|number| *number + 1 < REACHABLE)
@@ -241,6 +241,8 @@ impl Membership {
     /// Renews this replica's member Lease when that is due, or at once if the Lease is outdated, damaged or has a
     /// liveness challenge from another replica. Returns why the replica must give up its identity, if it must.
     fn renew(&mut self, now: Moment, view: &View, out: &mut Out) -> Option<Death> {
+        // A stored Lease has its writer's nonce (`claim`), and the ShardMap version of an acknowledged handover
+        // (`released`; 0: none). An unreadable or unknown Lease is rewritten at once.
         let (is_urgent, is_published) = match &self.lease {
             OwnLease::Present(_, Some(stored)) => (
                 stored.challenge.is_some() || stored.claim != self.nonce,
@@ -271,7 +273,8 @@ impl Membership {
         None
     }
 
-    /// Builds the content of this replica's member Lease. Writing it clears any liveness challenge.
+    /// Builds the content of this replica's member Lease. `claim` identifies the writing process. `seen` and `released`
+    /// are ShardMap versions: the highest known, and that of an acknowledged handover. A write clears any challenge.
     fn build_record(&self, now: Moment, view: &View, life: Life) -> MemberRecord {
         let me = &view.me;
         MemberRecord {
@@ -299,6 +302,7 @@ impl Membership {
         }
     }
 
+    /// Queues a write of this replica's member Lease: a compare-and-swap at the known version, or else a create.
     fn write(&self, now: Moment, out: &mut Out, purpose: Purpose, record: MemberRecord) {
         let object = Object::Member(record.holder.pod.clone());
         let record = Record::Member(record);
@@ -360,7 +364,8 @@ impl Membership {
         self.backoff.on_failure(now, rng);
     }
 
-    /// Records that the API server has stored this process's write of its member Lease.
+    /// Handles a confirmed write of this replica's member Lease. A leave ends the replica, and a join gives it its
+    /// identity (`Action::Became`). A join or a renewal schedules the next renewal, and counts as API contact.
     fn on_stored(
         &mut self,
         now: Moment,

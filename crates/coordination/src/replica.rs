@@ -1,9 +1,7 @@
-//! Coordinates one replica with its fleet: combines all parts of the coordination behind the four methods that
-//! [`super::port`] describes.
+//! Combines all parts of the coordination behind the four methods that [`super::port`] describes.
 //!
-//! Each input changes what is known (`view.rs`), and then every core does what is due. None
-//! waits for another, none keeps a queue: what is due follows from what is known, so that an input
-//! that is lost, doubled or late delays and never confuses.
+//! Each input updates what is known (`view.rs`), and then every part does what is due. No part waits for another or
+//! keeps a queue, so an input that is lost, doubled or late causes only a delay.
 
 mod inbox;
 pub mod inspect;
@@ -35,8 +33,7 @@ use super::{
     view::{MapComparison, View},
 };
 
-/// Fixed properties of this process: its fleet and its pod, where it runs, how much of the load it takes, and how
-/// other replicas reach it.
+/// Fixed properties of this process: its fleet, its pod, its location, its share of the load, and its address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Me {
     /// Name of the fleet. Messages of other fleets are refused.
@@ -58,12 +55,10 @@ pub struct Me {
     pub buckets: u16,
 }
 
-/// A replica's knowledge of itself: its identity, whether it leads the fleet or is being drained, which version of
-/// the ShardMap it follows, and whether its workers may write.
+/// A replica's knowledge of itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaStatus {
-    /// Identity under which the replica acts, such as `core-0#3`: the name of its pod, and the incarnation, which rises
-    /// when the pod restarts or was declared dead. `None`: the replica isn't a member of the fleet at present.
+    /// Identity `pod#incarnation` under which the replica acts. `None`: it isn't a member of the fleet at present.
     pub holder: Option<Holder>,
     /// Term in which the replica leads. `None`: it doesn't lead.
     pub term: Option<u64>,
@@ -93,8 +88,7 @@ pub struct Replica {
     assign: Assign,
     /// True if the ShardMap must be read: a watch showed something odd, or another replica has seen a newer one.
     must_read_map: bool,
-    /// Time at which to read the ShardMap, because another replica has told of a newer version ([`View::peer_version`]),
-    /// unless the watch shows that version first. `None`: no newer version is expected.
+    /// Time to read a newer ShardMap that another replica has told of, unless the watch shows it first.
     read_map_at: Option<Moment>,
     map_backoff: Backoff,
     /// Version of the stored ShardMap that was last reported as unusable, so that each is reported only once.
@@ -107,9 +101,9 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Creates a replica that has not begun: [`Replica::handle_timeout`] starts it.
-    ///
-    /// `seed` must differ between processes: jitter and the claim of an incarnation come from it.
+    /// Creates the state machine that coordinates this process (`me`); [`Replica::handle_timeout`] starts it. `assign`
+    /// places buckets (shards) on pods. `seed` must differ between processes: it yields jitter and the nonce in the
+    /// member Lease. `test_hooks` injects bugs in tests; production passes the default.
     ///
     /// # Errors
     /// The durations in `timing` contradict each other.
@@ -148,9 +142,10 @@ impl Replica {
         })
     }
 
-    /// Handles one input, such as a message or an answer of the API server. `now` must never fall.
+    /// Handles one input, such as a watch event (`Seen`), a watch bookmark (`Current`), a peer's reachability (`Link`),
+    /// SIGTERM (`Drain`), or an operator's cordon (`Vacate`). `now` must be monotonic.
     pub fn handle(&mut self, now: Moment, input: Input) {
-        // The process may have been paused, so its permission to write (the gate) is rechecked before any input.
+        // The process may have been paused, so its permission to write is rechecked before any input.
         self.gate
             .step(now, self.membership.renewed_at(), &mut self.out);
         match input {
@@ -173,6 +168,7 @@ impl Replica {
                 epoch,
                 holder,
             } => self.on_fenced(bucket, epoch, &holder),
+            // A stored epoch helps to recover a lost ShardMap. It comes without a query id or a copy of the map.
             Input::Surveyed(epoch) => self.leader.on_recalled(None, epoch.0, None),
             Input::Ready => {
                 self.view.ready = true;
@@ -218,6 +214,8 @@ impl Replica {
         self.out.next_wake()
     }
 
+    /// Returns this replica's status: its identity, its term if it leads, the version of its ShardMap (0: none), and
+    /// whether its workers may write (`open`).
     #[must_use]
     pub fn standing(&self) -> ReplicaStatus {
         ReplicaStatus {
@@ -229,8 +227,9 @@ impl Replica {
         }
     }
 
-    /// Steps each part of the replica in turn: its member Lease, the gate for writes, the drain, failure detection,
-    /// leader election, the leader's duties, and the work on its buckets (shards).
+    /// Steps each part of the replica in turn: its member Lease, the write gate, the drain, failure detection, leader
+    /// election, the leader's duties, and the work on its buckets (shards). A "death" means that the replica was
+    /// declared dead or replaced, which can't happen while it is joining or leaving.
     fn run_due_work(&mut self, now: Moment) {
         self.out.clear_wake();
         if self.membership.has_ended() {
@@ -287,7 +286,7 @@ impl Replica {
         let ack_version = self.owner.ack_version(now, &self.view);
         if ack_version != self.view.ack_version {
             self.view.ack_version = ack_version;
-            // Another pass writes the new value into the member Lease.
+            // Another pass writes this acknowledgement of a handover into the member Lease.
             self.out.wake_at(now);
         }
         if self.view.draining && self.owner.held_count() < held_before {
@@ -296,8 +295,8 @@ impl Replica {
         }
     }
 
-    /// Steps the writer of the ShardMap. A leader sends itself no messages, so its own stopped buckets (shards) are
-    /// reported to the writer directly.
+    /// Steps the writer of the ShardMap. A leader sends itself no messages, so the buckets (shards) that it has
+    /// released (stopped for a handover) are reported to the writer directly.
     fn step_leader(&mut self, now: Moment) {
         if let Some(me) = self
             .view
@@ -352,7 +351,8 @@ impl Replica {
         self.out.request(now, Object::Map, Purpose::Read, Op::Read);
     }
 
-    /// Ends this replica's present identity `pod#incarnation`: nothing more is done in its name.
+    /// Ends this replica's identity `pod#incarnation`, because it was declared dead or replaced. It shuts the gate for
+    /// its workers' writes (`None`: no valid renewal), abandons its buckets (shards), and gives up the leadership.
     fn end_identity(&mut self, now: Moment, death: Death) {
         self.view.identity = None;
         self.view.changes += 1;
@@ -364,6 +364,9 @@ impl Replica {
         self.out.emit(Event::Died(death));
     }
 
+    /// Handles a watch event for the ShardMap or a Lease (`stored` is `None` for a deletion; no event has a request
+    /// time). A current ShardMap lets the workers go on writing, and any other is read again. If this replica's own
+    /// Lease shows that it was declared dead or replaced, the replica gives up its identity.
     fn on_watch_event(&mut self, now: Moment, object: &Object, stored: Option<&Stored>) {
         match object {
             Object::Map => match self.view.observe_map(now, stored, None) {
@@ -385,7 +388,8 @@ impl Replica {
         }
     }
 
-    /// Records the API server's answer to a request, and routes it to the part of the replica that made the request.
+    /// Records the API server's answer to a request, and routes it to the part of the replica that made the request. If
+    /// this replica's own Lease shows that it was declared dead or replaced, it gives up its identity.
     fn on_answer(&mut self, now: Moment, pending: &Pending, answer: &Answer) {
         let Pending {
             object,
@@ -435,7 +439,8 @@ impl Replica {
         }
     }
 
-    /// Handles the API server's answer to a request about the ShardMap: updates the view, then informs the leader.
+    /// Handles the API server's answer about the ShardMap, and passes it on to the local map writer. A current map lets
+    /// the workers go on writing; an unusable one is logged once. `request` is the purpose and the time of sending.
     fn on_map_answer(&mut self, now: Moment, request: (&Purpose, Moment), answer: &Answer) {
         let (purpose, sent) = request;
         let comparison = match answer {

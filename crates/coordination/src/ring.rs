@@ -1,5 +1,4 @@
-//! Consistent-hash ring, which ranks the pods for each bucket in the order in which they are preferred as its
-//! owner.
+//! Consistent-hash ring, which ranks the pods for each bucket in the order in which they are preferred as its owner.
 //!
 //! Weighted rendezvous hashing: of all pods the one with the least −ln(u)/w is first, where u in
 //! (0, 1) is a hash of bucket and pod, and w the pod's weight. A pod is first for a share of the
@@ -7,9 +6,8 @@
 //! tables", 2005). When a pod goes, the order of the others stays: its buckets move to their second
 //! choices, and nothing else moves. A pod that comes takes its share, and nothing else moves.
 //!
-//! Every replica must come to the same order on every machine. So there is no floating point here:
-//! logarithms are integers of 32 fractional bits, shares are compared by multiplying across, and
-//! ties are broken by the hash itself, then by name.
+//! Every replica must compute the same order on every machine, so there is no floating point: logarithms have 32
+//! fractional bits, shares are cross-multiplied, and ties are broken by the hash, then by name.
 
 use std::{cmp::Ordering, sync::Arc};
 
@@ -19,29 +17,25 @@ use base::Bucket;
 /// A pod on the consistent-hash ring, which ranks the pods for each bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seat {
-    /// Name of the pod. For each bucket, a hash of this name and the bucket's number decides how soon the pod comes
-    /// among the preferred owners.
+    /// Name of the pod. Its hash with a bucket's number decides the pod's rank for that bucket.
     pub pod: PodName,
-    /// Share of the buckets that the pod gets, relative to the other pods: a pod with 200 gets twice as many as one
-    /// with 100. If the weight is 0, the pod is the last choice for every bucket.
+    /// Share of the buckets, relative to the other pods. With 0, the pod is the last choice for every bucket.
     pub weight: u32,
     /// Zone of the pod; empty if unknown. Pods in one zone may fail together.
     pub zone: Arc<str>,
 }
 
-/// Order in which pods are preferred as owners of each bucket (rendezvous hashing). The same pods always give the
-/// same order.
+/// Order in which pods are preferred as owners of each bucket (rendezvous hashing). Equal pods give an equal order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ring {
     seats: Vec<Seat>,
-    /// For each bucket, all pods in the order in which they are preferred as its owner: first the pods for bucket
-    /// 0, then those for bucket 1, and so on. Each pod is given by its index in `seats`, the list of all pods.
+    /// Flattened table with one row for each bucket: the indexes in `pods`, the most preferred first.
     order: Vec<u16>,
 }
 
 impl Ring {
-    /// Ranks the pods (`seats`) for each bucket by weighted rendezvous hashing. In a tie, the pod that comes first in
-    /// `seats` is preferred. Pods beyond the 65,536th are left out.
+    /// Ranks the pods for each bucket (shard) by weighted rendezvous hashing. In a tie, the pod that comes first in
+    /// `pods` is preferred. Pods beyond the 65,536th are left out.
     #[must_use]
     pub fn new(buckets: u16, seats: Vec<Seat>) -> Self {
         let hashes: Vec<u64> = seats
@@ -83,8 +77,8 @@ impl Ring {
         self.order(bucket).next()
     }
 
-    /// Returns the second choice for a bucket: the best pod in another zone than the first choice, else the best of
-    /// the others. `None`: there are fewer than two pods.
+    /// Returns the second choice for the owner of a bucket (shard): the best pod in another zone than the first choice,
+    /// else the best of the others. `None`: there are fewer than two pods.
     #[must_use]
     pub fn second(&self, bucket: Bucket) -> Option<&PodName> {
         let mut others = self.ranked(bucket);
@@ -93,7 +87,7 @@ impl Ring {
         other_zone.or_else(|| others.next()).map(|seat| &seat.pod)
     }
 
-    /// Returns the indexes in `seats` of all pods, in the order in which they are preferred as a bucket's owner.
+    /// Returns a bucket's row of the flattened table of rankings: the indexes in `pods`, the preferred owner first.
     pub(super) fn ranking(&self, bucket: Bucket) -> &[u16] {
         let start = usize::from(bucket.0) * self.seats.len();
         let ranking = self.order.get(start..start + self.seats.len());
@@ -106,8 +100,7 @@ impl Ring {
     }
 }
 
-/// Score of a pod for a bucket; the smallest wins. It is `neg_log` / `weight`, where `neg_log` is −log2 of the `hash`
-/// of pod and bucket, taken as a number between 0 and 1. If two scores are equal, the larger `hash` wins.
+/// Score of a pod for a bucket: `neg_log` / `weight`. The smallest wins, and in a tie the larger `hash`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Score {
     neg_log: u64,
@@ -116,6 +109,7 @@ struct Score {
 }
 
 impl Score {
+    /// Creates a pod's score in weighted rendezvous hashing: −log2(hash / 2^64) / weight. The lowest score wins.
     fn weighted(hash: u64, weight: u32) -> Self {
         Self {
             neg_log: negative_log2(hash),
@@ -124,7 +118,8 @@ impl Score {
         }
     }
 
-    /// Creates a pod's score if all pods have the same weight. The largest hash then wins, so no logarithm is needed.
+    /// Creates a pod's score in rendezvous hashing if all weights are equal. The logarithm (`neg_log`) is then skipped:
+    /// all scores tie, and the largest hash wins.
     const fn unweighted(hash: u64) -> Self {
         Self {
             neg_log: 0,
@@ -136,8 +131,7 @@ impl Score {
 
 impl Ord for Score {
     fn cmp(&self, other: &Self) -> Ordering {
-        // Compares `neg_log / weight` by cross-multiplying, so a weight of 0 counts as an infinite score. In a tie, the
-        // larger hash comes first.
+        // Compares `neg_log / weight` by cross-multiplying, so a weight of 0 counts as an infinite score.
         let mine = u128::from(self.neg_log) * u128::from(other.weight);
         let theirs = u128::from(other.neg_log) * u128::from(self.weight);
         mine.cmp(&theirs).then_with(|| other.hash.cmp(&self.hash))
@@ -150,9 +144,8 @@ impl PartialOrd for Score {
     }
 }
 
-/// Number of binary digits after the point in the logarithms by which pods are ranked as owners of a bucket. With
-/// 32 digits, two given pods have the same value for only one bucket in thousands of millions. Each digit costs one
-/// of the 63 bits of precision with which the computation begins, so there are enough of them.
+/// Binary digits after the point in the logarithms. With 32, two given pods tie for only one bucket in thousands of
+/// millions. Each digit costs one of the 63 bits of precision with which the computation begins.
 const FRACTION_BITS: u32 = 32;
 
 /// Returns −log2(u / 2^64), by which pods are ranked as owners of a bucket; `u` is a hash of pod and bucket. The
@@ -182,9 +175,8 @@ fn fnv1a(bytes: &[u8]) -> u64 {
     })
 }
 
-/// Mixes the bits of a hash as the random number generator SplitMix64 does, so that each bit of the input changes
-/// about half of the bits in the result. The names of a `StatefulSet`'s pods differ only in the last byte, on which
-/// FNV-1a's high bits hardly depend.
+/// Mixes a hash as SplitMix64 does, so that each input bit flips about half of the output bits. The names of a
+/// `StatefulSet`'s pods differ only in the last byte, on which FNV-1a's high bits hardly depend.
 fn mix_bits(hash: u64) -> u64 {
     let hash = hash.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let hash = (hash ^ (hash >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -22,10 +22,8 @@ use api::{
 };
 use base::{BUCKETS, Bucket, Epoch};
 
-/// Size of a ShardMap, in bytes, above which the leader makes it smaller; it then takes a few screens in `kubectl
-/// get -o yaml`. An owner has one list of buckets for each epoch (the version at which they were assigned), so the
-/// leader gives all its buckets the same new epoch, and one list is left. The space from this size up to [`FULL`]
-/// is for moves of buckets.
+/// Size of a ShardMap, in bytes, above which the leader merges each owner's lists of buckets (one for each epoch); the
+/// map then takes a few screens in `kubectl get -o yaml`. The space from this size up to [`FULL`] is for moves.
 pub const MERGE_ABOVE: usize = 12 * 1_024;
 
 /// Size of a ShardMap, in bytes, from which on no more moves of buckets are added to it. They wait until earlier
@@ -45,15 +43,12 @@ pub struct Malformed {
     pub why: String,
 }
 
-/// Result of the function [`fit`], which makes a ShardMap smaller: how many buckets got a new epoch, and how many
-/// moves of buckets must wait for a later version.
+/// Report of [`fit`], which shrinks a ShardMap.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Fitted {
-    /// Number of buckets that got a new epoch. The ShardMap has a list of buckets for each epoch of an owner, so one
-    /// new epoch for all of them merges these lists, which saves space.
+    /// Number of buckets that got a new epoch, so that their owner's lists of buckets could be merged.
     pub merged: usize,
-    /// Number of new moves of buckets that are left for a later version of the ShardMap. The present owners don't
-    /// know of these moves yet.
+    /// Number of new moves that are left for a later version. The present owners don't know of them yet.
     pub postponed: usize,
 }
 
@@ -209,7 +204,7 @@ fn in_range(field: &str, number: i64) -> Result<u64, Malformed> {
     valid.ok_or_else(|| malformed(field, format!("{number} is not between 0 and 2^52 - 1")))
 }
 
-/// Parses an epoch, the version of the ShardMap at which a bucket was assigned. It can't exceed the map's `version`.
+/// Parses an epoch, the ShardMap version at which a bucket was assigned: at most `MOST` (2^52 − 1) and `version`.
 fn parse_epoch(field: &str, text: &str, version: u64) -> Result<Epoch, Malformed> {
     let canonical = text == "0" || !text.starts_with(['0', '+']);
     let number = text.parse().ok().filter(|n| canonical && *n <= MOST);
@@ -285,6 +280,8 @@ fn group_moves(map: &ShardMapSpec) -> BTreeMap<(u64, Stage, &Holder, &Holder), B
     groups
 }
 
+/// Encodes one entry of the stored ShardMap's `moves`: the buckets (shards) that move from one replica to another,
+/// began to move at the same version (`since`), and are at the same stage.
 fn encode_move(
     ((since, stage, from, to), buckets): ((u64, Stage, &Holder, &Holder), Buckets),
 ) -> MoveText {
@@ -307,8 +304,7 @@ fn encode_member((pod, member): (&PodName, &Member)) -> MemberText {
     }
 }
 
-/// Converts a number, such as the ShardMap's version, to the signed type that the Kubernetes API uses. No number is
-/// too large for it, because all are below 2^52.
+/// Converts a number to the signed type of the Kubernetes API. It always fits, because all numbers are below 2^52.
 fn to_i64(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
@@ -319,14 +315,11 @@ pub fn size(map: &ShardMapSpec) -> usize {
     serde_json::to_vec(&encode(map)).map_or(usize::MAX, |bytes| bytes.len())
 }
 
-/// Makes a ShardMap smaller before the leader writes it, if it has more than 12 KiB: merges lists of buckets, and
-/// leaves new moves of buckets for a later version.
+/// Shrinks an oversized ShardMap before the leader writes it, and reports what was changed.
 ///
-/// Above [`MERGE_ABOVE`], owners are issued their buckets again at the map's version, those with
-/// the most epochs first: an owner's buckets are then one text again. Buckets that move keep their
-/// epoch. If the map still isn't below [`FULL`], moves that this version would be the first to list
-/// are left for a later one, the last group first. One group moves even where the members alone
-/// leave no room.
+/// The stored form has one list of buckets (shards) for each owner and epoch (fencing token). Above [`MERGE_ABOVE`]
+/// bytes, owners get one new epoch for all their buckets that aren't moving, which merges their lists. If the map still
+/// has [`FULL`] bytes or more, new moves are postponed, but one entry of `moves` is always kept.
 pub fn fit(map: &mut ShardMapSpec) -> Fitted {
     let mut fitted = Fitted::default();
     let mut bytes = size(map);
@@ -362,9 +355,8 @@ fn fragmented_owners(map: &ShardMapSpec) -> Vec<Holder> {
     owners.into_iter().map(|(_, owner)| owner.clone()).collect()
 }
 
-/// Gives all buckets of an owner the same new epoch, the ShardMap's version, and returns how many got a new one.
-/// The ShardMap has one list of buckets for each owner and epoch, so one list replaces several. Buckets that are to
-/// move keep their epoch.
+/// Shrinks the stored ShardMap, which has one list of buckets (shards) for each owner and epoch (fencing token): sets
+/// the epoch of all buckets of `owner` to the map's version, except moving ones. Returns how many were changed.
 fn merge_epochs(map: &mut ShardMapSpec, owner: &Holder) -> usize {
     let (version, moves) = (Epoch(map.version), &map.moves);
     let of_owner = map.grants.iter_mut().filter(|(bucket, grant)| {
@@ -373,8 +365,9 @@ fn merge_epochs(map: &mut ShardMapSpec, owner: &Holder) -> usize {
     of_owner.map(|(_, grant)| grant.epoch = version).count()
 }
 
-/// Shrinks an oversized ShardMap by leaving its last group of new moves of buckets for a later version, and returns
-/// whether it did. The only group is never removed, so that some buckets still move.
+/// Shrinks an oversized ShardMap by postponing its last new entry of `moves`, and returns whether it did. An entry
+/// groups buckets (shards) by start version, stage, owner and next owner. It is new if it starts at this version, in
+/// the first stage (`Ask`). The only entry is never removed, so that some buckets still move.
 fn postpone_moves(map: &mut ShardMapSpec, fitted: &mut Fitted) -> bool {
     let version = map.version;
     let is_new = |(since, stage, ..): &(u64, Stage, &Holder, &Holder)| {
@@ -418,6 +411,7 @@ impl From<MemberState> for StateText {
 }
 
 impl From<StageText> for Stage {
+    /// Decodes the stage of a bucket's handover from the ShardMap: the owner is asked to stop, warned, or fenced out.
     fn from(stage: StageText) -> Self {
         match stage {
             StageText::Ask => Self::Ask,
@@ -428,6 +422,7 @@ impl From<StageText> for Stage {
 }
 
 impl From<Stage> for StageText {
+    /// Encodes the stage of a bucket's handover for the ShardMap: the owner is asked to stop, warned, or fenced out.
     fn from(stage: Stage) -> Self {
         match stage {
             Stage::Ask => Self::Ask,

@@ -1,5 +1,4 @@
-//! Durations and limits of the coordination between replicas, with the reasons for their values and the relations
-//! that must hold between them.
+//! Durations and limits of the coordination, with their reasons and the relations that must hold between them.
 
 use std::time::Duration;
 
@@ -17,61 +16,45 @@ with_defaults! {
     /// Durations and limits for the coordination between replicas. Production uses [`Timing::default`].
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Timing {
-        /// Time after which an unchanged Lease counts as expired. It is 15 s, as in client-go: three lost renewals
-        /// of a member Lease, or seven of the leader Lease.
+        /// Time after which an unchanged Lease expires, as in client-go: 3 lost member renewals, or 7 of the leader.
         pub lease: Duration = secs(15),
-        /// Interval at which the leader renews the leader Lease. A released or edited Lease is noticed soon, at 0.5
-        /// writes/s for the whole fleet.
+        /// Renewal interval of the leader Lease. A release or an edit is noticed soon, at 0.5 writes/s for the fleet.
         pub renew_leader: Duration = secs(2),
-        /// Interval at which each replica renews its member Lease: 25 replicas make 5 writes/s, within the budget
-        /// of 6.
+        /// Interval at which each replica renews its member Lease: 25 replicas make 5 writes/s, of a budget of 6.
         pub renew_member: Duration = secs(5),
-        /// Maximum time for the API server to confirm a renewal of this replica's own Lease. If it takes longer,
-        /// other replicas may have been unable to renew theirs too, so this replica begins anew to measure how long
-        /// their Leases are unchanged: an outage of the API server is never taken for their death. Together with
-        /// `renew_member` this is well below `lease`.
+        /// Maximum time for the API server to confirm a Lease renewal. A slower one restarts the expiry timers for the
+        /// Leases of others, so an outage is never taken for their death. With `renew_member` it is well below `lease`.
         pub late: Duration = secs(2),
-        /// Time without news from the API server after which a replica's workers may start no more writes. They
-        /// need two kinds of news: that the replica's Lease was renewed, and that the replica knows the current
-        /// ShardMap. Others may take over its buckets 5 s later.
+        /// Time without a confirmed Lease renewal, or without a confirmation of the current ShardMap, after which a
+        /// replica's workers may start no more writes. Others may take over its buckets 5 s later.
         pub gate: Duration = secs(10),
-        /// Time that a suspected replica has to answer that it lives, once the API server has confirmed that the
-        /// question is stored in the replica's Lease. The answer takes a watch event and a write, each far below
-        /// 100 ms on a loaded API server, and there is room for a slow etcd.
+        /// Time that a suspect has to answer a liveness challenge, once that is stored in its Lease. The answer takes a
+        /// watch event and a write, each far below 100 ms on a loaded API server; the rest is for a slow etcd.
         pub challenge: Duration = secs(1),
-        /// Maximum time for the API server to store a question in the member Lease of a replica that may be dead:
-        /// does it still live? If it takes longer, the API server is slow, and a late answer wouldn't show that the
-        /// replica is dead. So the question is written again.
+        /// Maximum time for the API server to store a liveness challenge. If it is slower, a late answer wouldn't show
+        /// that the replica is dead, so the challenge is written again.
         pub slow: Duration = secs(1),
-        /// Time after which a request to the API server is given up, with the answer
-        /// [`super::port::Answer::Unknown`]. A renewal whose answer is lost, the read after it, and the renewal
-        /// after that all fit into one Lease duration.
+        /// Timeout of a request to the API server, which then gets [`super::port::Answer::Unknown`]. A renewal whose
+        /// answer is lost, the read after it, and the next renewal all fit into one Lease duration.
         pub request: Duration = secs(2),
-        /// Time for which a suspected replica isn't asked again after it has answered for the first time that it
-        /// lives. Each further answer doubles the time.
+        /// Pause in challenges after a suspect has answered its first one. Each further answer doubles it.
         pub rechallenge: Duration = secs(5),
         /// Longest pause before a replica is asked again whether it lives.
         pub rechallenge_most: Duration = secs(60),
-        /// Time for which a replica's report is valid that it can or can't reach another one. Replicas decide by a
-        /// majority of valid reports who is dead.
+        /// Maximum age of a vote, a replica's report that it can or can't reach another one.
         pub vote: Duration = secs(1),
-        /// Time for which a majority can't reach a replica before its buckets move away. It is usually longer than
-        /// the restart of a switch or a rollout of network policies.
+        /// Time for which a majority can't reach a replica before its buckets move. It usually outlasts the restart of
+        /// a switch or a rollout of network policies.
         pub unreachable: Duration = secs(30),
         /// Time that each candidate for the leadership waits for the candidate before it. It is long enough for two
         /// writes: the earlier candidate declares the old leader dead, and takes the leader Lease.
         pub step: Duration = ms(300),
-        /// Time that replicas wait before they create a missing leader Lease. Only the replica that the ShardMap
-        /// names as the leader may create it at once.
+        /// Delay before a missing leader Lease is created. The leader that the ShardMap names needn't wait.
         pub create: Duration = ms(500),
-        /// Maximum penalty for a replica that was replaced as leader although its process still runs. During the
-        /// penalty, it may take the leader Lease only once the Lease has expired, not as soon as the new leader is
-        /// declared dead. The first penalty lasts as long as `lease`, and it doubles if the replica is replaced
-        /// again.
+        /// Maximum penalty for a leader that was deposed while it still ran. During a penalty, it may take the leader
+        /// Lease only once that has expired. The first penalty lasts for `lease`, and each deposal doubles it.
         pub damp_most: Duration = secs(600),
-        /// Time for which the leader collects what is still known of a lost ShardMap. Other replicas may have a
-        /// copy, and gateways' journals and Ingestors' statuses have stored epochs, which are versions of the
-        /// ShardMap.
+        /// Time for which the leader collects copies of a lost ShardMap, and the epochs in journals and statuses.
         pub recall: Duration = ms(500),
         /// First pause after a request to the API server got no answer. It doubles each time, with jitter.
         pub retry: Duration = ms(50),
@@ -82,22 +65,17 @@ with_defaults! {
         /// Time that the owner of a bucket has to stop work on it after the leader's first request. After that, the
         /// leader warns the owner. Finishing what is in flight takes one API call, 10 s at the worst.
         pub ask: Duration = secs(10),
-        /// Time that the owner of a bucket has after the leader's warning to stop work on the bucket. After that,
-        /// the bucket goes to its next owner all the same.
+        /// Time that a bucket's owner has to stop after the leader's warning. Then it loses the bucket all the same.
         pub warn: Duration = secs(5),
-        /// Minimum time for which the leader waits, once the first owner has stopped work on a bucket that is to
-        /// move, before it writes the ShardMap. If other owners stop meanwhile, this one write gives all these
-        /// buckets to their next owners. If the leader's last write took longer than this time, it waits that long.
+        /// Minimum wait after the first owner has stopped a moving bucket, so that one write of the ShardMap completes
+        /// several moves. If the leader's last write took longer, it waits that long.
         pub gather: Duration = ms(10),
-        /// Maximum time for which the leader waits, once an owner has stopped work on a bucket that is to move, for
-        /// others to do the same.
+        /// Maximum of the wait that `gather` describes.
         pub gather_most: Duration = ms(100),
-        /// Time that a replica waits for its watch to show a newer ShardMap of which another replica has told.
-        /// After that, it reads the ShardMap itself. Usually the watch is faster, so that 24 replicas needn't all
-        /// send a request for it.
+        /// Time that a replica waits for its watch to show a newer ShardMap that a peer has told of, before it reads
+        /// the map itself. Usually the watch is faster, so that 24 replicas needn't all send a request.
         pub hint: Duration = ms(20),
-        /// Interval at which a replica tells the leader again that it has stopped work on buckets which are to move
-        /// to other replicas, until the ShardMap changes. A message may be lost.
+        /// Interval at which reports to the leader are resent until the ShardMap changes, since messages may be lost.
         pub repeat: Duration = ms(500),
         /// Maximum time for the drain of a replica. After it, the process ends even if it still owns buckets. It is
         /// shorter than the Pod's grace period of 40 s, so that data can still be flushed.
@@ -105,12 +83,10 @@ with_defaults! {
         /// Interval at which the leader checks whether buckets must move to balance the load, and at which members
         /// report their loads. An imbalance only costs throughput, so minutes are soon enough.
         pub rebalance: Duration = secs(30),
-        /// Maximum time for which a rolling update keeps pods with too much load from giving buckets to others. Ten
-        /// minutes are enough to update 10 pods at a minute each. If an update takes longer, it may be stuck, and
-        /// the fleet shouldn't stay unbalanced because of it.
+        /// Maximum time for which a rolling update pauses rebalancing: enough for 10 pods at a minute each. A longer
+        /// update may be stuck, and the fleet shouldn't stay unbalanced because of it.
         pub rolling: Duration = secs(600),
-        /// Maximum number of buckets that may move at the same time, in thousandths of all buckets. At least one
-        /// bucket may always move.
+        /// Maximum number of simultaneous moves, in thousandths of all buckets. One bucket may always move.
         pub moving_permille: u32 = 250,
         /// Minimum gain for which a bucket moves to balance the load, in percent of the mean load of a pod. The
         /// gain is the load that the old owner had before the move, less the load that the new owner has after it.
@@ -124,8 +100,12 @@ with_defaults! {
 pub struct TimingError(pub &'static str);
 
 impl Timing {
-    /// Checks the relations between the durations. They prevent needless takeovers: the coordination is safe even if
-    /// they don't hold.
+    /// Checks the relations between the durations. They prevent needless takeovers; safety doesn't depend on them.
+    ///
+    /// `renew_*` are renewal intervals and `*_most` are maxima. `late` and `slow` limit the API server's latency,
+    /// `gate` is the time until unconfirmed workers stop writing, and `bury` the retention of dead Leases. `challenge`
+    /// is the timeout of a liveness probe, `step` staggers election candidates, `ask` and `warn` are the deadlines of a
+    /// bucket's handover, and `gather` is the delay for batching handovers.
     ///
     /// # Errors
     /// Two durations contradict each other. The error names the first relation that doesn't hold.

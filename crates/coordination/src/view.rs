@@ -1,8 +1,6 @@
-//! Stores what this replica knows of its fleet: Leases, the `ShardMap`, which replicas it reaches, and its own
-//! contact with the API server.
+//! Stores what this replica knows: Leases, the `ShardMap`, which peers it reaches, and its contact with the API server.
 //!
-//! Knowledge from a watch may be old, and from an answer is as new as its request. Nothing here
-//! decides; the cores read it.
+//! Knowledge from a watch may be old; an answer is as new as its request. Nothing here decides.
 
 mod observed;
 
@@ -33,7 +31,6 @@ pub(super) enum Liveness {
     Alive,
     /// The replica's member Lease or the ShardMap says that it is dead. Its pod can only return as a new incarnation.
     Dead,
-    /// Nothing is known of the replica.
     Unknown,
 }
 
@@ -50,7 +47,7 @@ pub(super) struct View {
     pub(super) cordoned: bool,
     /// Newest ShardMap that this replica has seen, by which it works. `None`: it has seen none.
     pub(super) map: Option<Arc<ShardMapSpec>>,
-    /// Since when this replica follows the ShardMap in `map`.
+    /// When this replica adopted the ShardMap in `map`.
     followed_at: Moment,
     /// Highest version of the ShardMap that this replica has seen.
     pub(super) max_version: u64,
@@ -59,8 +56,7 @@ pub(super) struct View {
     /// Usually 0. After two different ShardMaps with the same version, such as 7, this is 8. The replica reports in its
     /// member Lease that it has seen version 8, which makes the leader write a newer ShardMap in place of both.
     bumped_version: u64,
-    /// Highest term in the copies of a lost ShardMap that other replicas have sent to this one. The leader that
-    /// recreates the ShardMap needs a higher term.
+    /// Highest term in the copies of a lost ShardMap that other replicas have sent. Its recreation needs a higher one.
     pub(super) recalled_term: u64,
     /// Highest term that this replica has seen in the leader Lease. Members report it in their own Leases: a leader
     /// that has just begun may need it if somebody deletes the leader Lease and the ShardMap.
@@ -73,27 +69,23 @@ pub(super) struct View {
     /// Latest result of this replica's own attempts to reach each of the others.
     pub(super) links: BTreeMap<Holder, Link>,
     pub(super) contact: Contact,
-    /// Buckets whose entry in the ShardMap was edited by hand, with the previous entry. A leader never lowers an epoch,
-    /// or changes an owner without raising it. Nobody starts work on these buckets until they have a new epoch.
+    /// Previous entries of buckets that were edited by hand. Nobody starts work on them until they have a new epoch.
     pub(super) edited: BTreeMap<Bucket, Grant>,
-    /// Usually 0. If this replica has stopped work on all buckets that it must give away, but can't tell the leader
-    /// by messages, it is the version of the ShardMap that demands this. The member Lease then tells it.
+    /// ShardMap version whose moves this replica acknowledges in its member Lease, since messages fail. Usually 0.
     pub(super) ack_version: u64,
     /// Counter of changes that may call for a new version of the ShardMap.
     pub(super) changes: u64,
 }
 
-/// Result of comparing a received ShardMap with the one that this replica follows.
+/// Result of comparing a received ShardMap with the one that this replica has adopted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MapComparison {
-    /// The received ShardMap is newer: this replica follows it from now on.
+    /// The received ShardMap is newer, and is adopted.
     Newer,
-    /// The received ShardMap is the one that this replica follows already.
     Same,
     /// The answer is ignored, because this replica requested it before it saw its current ShardMap.
     Late,
-    /// The received ShardMap is older than one seen before, differs from another one of the same version, can't be
-    /// read, or is gone. This replica keeps its current one.
+    /// The received ShardMap is older, differs from another one of the same version, is unreadable, or is gone.
     Unusable,
 }
 
@@ -107,6 +99,7 @@ impl View {
         })
     }
 
+    /// Creates this replica's knowledge of its fleet, still empty: no identity, no Leases and no ShardMap.
     pub(super) fn new(me: Me, timing: Timing, protocol: Protocol) -> Self {
         Self {
             contact: Contact::new(&timing, protocol),
@@ -134,7 +127,8 @@ impl View {
         }
     }
 
-    /// Records the state of a member Lease or the leader Lease, as requested at `sent_at` (`None`: from a watch).
+    /// Records a member Lease or the leader Lease, as requested at `sent_at` (`None`: from a watch), and forgets the
+    /// links to replicas that it shows to be dead. `REACHABLE` is a limit just below the maximum number.
     pub(super) fn observe_lease(
         &mut self,
         now: Moment,
@@ -193,9 +187,9 @@ impl View {
         }
     }
 
-    /// Follows a received ShardMap if its version is higher than all seen so far, and returns how it compares.
-    /// `sent_at` is when it was requested; `None`: it comes from a watch. A watch may lag, so if it shows an older
-    /// ShardMap or none, the caller must read the ShardMap to be sure.
+    /// Adopts a received ShardMap if its version is higher than all seen so far, and returns how it compares. `sent_at`
+    /// is `Some` for an answer to a request, and `None` for a watch event. A watch may lag, so if it shows an older
+    /// ShardMap or none (`Unusable`), the caller must read the ShardMap to be sure.
     pub(super) fn observe_map(
         &mut self,
         now: Moment,
@@ -237,7 +231,8 @@ impl View {
         MapComparison::Newer
     }
 
-    /// Makes `spec` the ShardMap that this replica works by, and drops the links to dead or replaced replicas.
+    /// Makes `spec` the ShardMap that this replica works by. Forgets the reachability of dead or replaced replicas, and
+    /// remembers the previous entry (`Grant`: owner and epoch) of each bucket that was edited by hand.
     pub(super) fn follow(&mut self, now: Moment, spec: Arc<ShardMapSpec>) {
         self.max_version = self.max_version.max(spec.version);
         self.followed_at = now;
@@ -269,7 +264,7 @@ impl View {
         self.map = Some(spec);
     }
 
-    /// Returns this replica's buckets whose entry in the ShardMap was edited by hand, each with the previous entry.
+    /// Returns this replica's buckets (shards) that were edited by hand in the ShardMap, with their previous entries.
     pub(super) fn hand_edited_buckets(&self) -> impl Iterator<Item = (&Bucket, &Grant)> {
         self.edited.iter().filter(|(bucket, _)| {
             let grant = self.map.as_ref().and_then(|map| map.grants.get(bucket));
@@ -282,7 +277,7 @@ impl View {
         spec.is_sound(self.me.buckets)
     }
 
-    /// Returns whether a pod has no member Lease at all. A Lease that can't be read counts as one.
+    /// Returns whether a pod's member Lease is absent. An existing one has a resourceVersion, even if it is unparsable.
     pub(super) fn has_no_lease(&self, pod: &PodName) -> bool {
         self.leases
             .get(pod)
@@ -386,7 +381,8 @@ impl View {
         u32::try_from(ahead).unwrap_or(u32::MAX)
     }
 
-    /// Returns the highest version of the ShardMap that any replica is known to have seen.
+    /// Returns the highest ShardMap version that any replica has `seen`. After two maps with one version,
+    /// `bumped_map_version` is one above it. Reports near the maximum (from `HEALABLE` on) are ignored.
     pub(super) fn max_known_version(&self) -> u64 {
         self.leases
             .values()
@@ -397,7 +393,8 @@ impl View {
             .fold(self.max_version.max(self.peer_version), u64::max)
     }
 
-    /// Returns the highest term that any replica is known to have seen in the leader Lease.
+    /// Returns the highest term (number of a leadership) that any replica is known to have seen. Terms near the maximum
+    /// (from `REACHABLE` on) are ignored, since they would leave no higher one for the next leader.
     pub(super) fn max_known_term(&self) -> u64 {
         self.leases
             .values()
@@ -407,8 +404,8 @@ impl View {
             .fold(self.lease_term, u64::max)
     }
 
-    /// Returns the highest term in any known ShardMap: the stored one, the one that this replica follows, and those
-    /// that other replicas remember.
+    /// Returns the highest term (number of a leadership) in any known ShardMap: the stored one, the adopted one, and
+    /// the copies that other replicas sent for the recovery of a lost one.
     pub(super) fn max_map_term(&self) -> u64 {
         if planted!(self.protocol, TermFromLeaseAlone) {
             return 0;
@@ -421,7 +418,8 @@ impl View {
         stored.max(followed).max(self.recalled_term)
     }
 
-    /// Builds the input for assigning buckets to pods from a ShardMap. A moving bucket counts as its next owner's.
+    /// Builds the input for assigning buckets (shards) to pods, without loads and with rebalancing allowed. Active
+    /// members become candidates; of the others only the zones are kept. A moving bucket counts as its next owner's.
     pub(super) fn assign_input(&self, map: &ShardMapSpec) -> Wanted {
         let candidates = map
             .holders()

@@ -1,5 +1,4 @@
-//! Connects two replicas: opens the connection, exchanges greetings, and passes on to the driver what the other
-//! replica sends.
+//! Connects two replicas: opens the connection, exchanges handshakes, and passes received frames on to the driver.
 //!
 //! ```text
 //!  smaller name ──dial──▶ greater name
@@ -7,9 +6,8 @@
 //!        ◀──────────────── Hello        gossip, messages, Hello again after a new incarnation
 //! ```
 //!
-//! Invalid frames are refused here: they change nothing, are counted by reason, and are logged once
-//! per peer and reason. Reading waits for the driver, so that nothing is lost on the way in. What
-//! is to be sent waits in a queue per peer, and is lost where that is full.
+//! Invalid frames change nothing, are counted by reason, and are logged once per peer and reason. Reading waits for the
+//! driver, so no incoming frame is lost. Outgoing frames wait in a queue per peer, and are lost if it is full.
 
 use std::{
     sync::{
@@ -52,8 +50,7 @@ const QUEUE_CAPACITY: usize = 256;
 /// How long a new connection waits for the other replica's first frame.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Estimated overhead of each frame, in bytes: the headers of gRPC, of HTTP/2, of a TLS record, and
-/// of TCP and IP together.
+/// Estimated overhead of each frame, in bytes: the headers of gRPC, HTTP/2, a TLS record, and TCP with IP.
 pub(super) const FRAME_OVERHEAD: usize = 5 + 9 + 22 + 52;
 
 /// Pauses between attempts to connect to another replica: the first and the longest.
@@ -117,7 +114,7 @@ pub(super) struct Net {
 }
 
 impl Net {
-    /// Returns the service to which other replicas connect.
+    /// Returns the gRPC service to which other replicas connect.
     pub(super) fn server(&self) -> PeerServer<Self> {
         PeerServer::new(self.clone())
             .max_decoding_message_size(MOST_FRAME)
@@ -270,8 +267,8 @@ impl Net {
         true
     }
 
-    /// Decodes a frame from another replica. Returns `None` if it is refused, or of a kind that only a later build
-    /// knows.
+    /// Decodes a frame from another replica. `hello` is that replica's latest handshake, which a new one replaces.
+    /// Returns `None` if the frame is refused, or has no `kind` because only a later build knows it.
     fn decode_frame(&self, pod: &PodName, frame: Frame, hello: &mut Arc<Hello>) -> Option<Payload> {
         let (why, detail) = match frame.kind? {
             Kind::Hello(new_hello) => {
@@ -317,7 +314,8 @@ fn count_bytes(counter: &prometheus::IntCounter, frame: &Frame) {
 impl Peer for Net {
     type TalkStream = BoxStream<'static, Result<Frame, Status>>;
 
-    /// Accepts a stream from another replica: reads its frames in a new task, and returns the stream of outgoing ones.
+    /// Serves the bidirectional gRPC stream `Talk` for another replica: reads its frames in a new task, and returns the
+    /// outgoing ones. It fails until this core has joined the fleet and so has an identity (is a "holder").
     async fn talk(
         &self,
         request: Request<Streaming<Frame>>,

@@ -1,8 +1,6 @@
-//! Runs the coordination of one replica in a single task: gives each input to the replica's state machine, and
-//! carries out the actions that result.
+//! Runs one replica's coordination in a single task: feeds its state machine, and carries out the resulting actions.
 //!
-//! After every input the replica does what is due, so that a flood of inputs doesn't delay what a timer would have
-//! done.
+//! After every input the replica does what is due, so that a flood of inputs doesn't delay its timers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,8 +32,7 @@ use coordination::{
 };
 use ops::kube::trouble::LogThrottle;
 
-/// Monotonic clock of the replica. It begins at the wall clock's time at the start of the process, so that Leases
-/// show times that people can read.
+/// Monotonic clock that begins at the wall clock's time, so that Leases show times that people can read.
 #[derive(Clone, Debug)]
 pub(super) struct Monotonic {
     clock: Arc<dyn Clock>,
@@ -68,16 +65,14 @@ pub(super) struct ReportedState {
     write_refusals: LogThrottle<Arc<str>>,
 }
 
-/// Requests that have no answer yet. `requests` go to the API server. `surveys` ask journals and statuses for their
-/// highest epoch, which is needed to recreate a lost ShardMap.
+/// Unanswered `requests` to the API server, and queries for the highest epochs in journals and statuses.
 #[derive(Default)]
 struct InFlight {
     requests: FuturesUnordered<BoxFuture<'static, (RequestId, Answer)>>,
     surveys: FuturesUnordered<BoxFuture<'static, Vec<Epoch>>>,
 }
 
-/// Orders to this pod's workers to start, stop or drop work on buckets, gathered by kind. Hundreds of buckets may
-/// change at once, and each call wakes the workers, so one call has all orders of a kind.
+/// Commands to this pod's workers, batched by kind: hundreds of buckets may change at once, and each call wakes them.
 #[derive(Default)]
 struct Orders {
     own: Vec<(Bucket, Epoch)>,
@@ -86,7 +81,8 @@ struct Orders {
 }
 
 impl Orders {
-    /// Gathers an action if it is an order to the workers.
+    /// Adds an action to its batch if it tells the workers to start a bucket (shard), to stop it gracefully for a
+    /// handover (`Release`), or to abandon it at once (`Drop`). All other actions are ignored.
     fn add(&mut self, action: &Action) {
         match *action {
             Action::Own { bucket, epoch } => self.own.push((bucket, epoch)),
@@ -103,8 +99,8 @@ impl Orders {
         }
     }
 
-    /// Passes each batch of orders to the workers, unless the `next` action would join that batch. So consecutive
-    /// orders of one kind make one call, and different kinds keep their sequence.
+    /// Passes each batch of commands about buckets (shards) to the workers, unless the `next` action would join that
+    /// batch. So consecutive commands of one kind make one call, and different kinds keep their order.
     fn flush(&mut self, work: &dyn Work, next: Option<&Action>) {
         if !self.own.is_empty() && !matches!(next, Some(Action::Own { .. })) {
             work.own(&std::mem::take(&mut self.own));
@@ -119,6 +115,7 @@ impl Orders {
 }
 
 impl Monotonic {
+    /// Anchors the monotonic clock at the present wall time. A `Moment` then counts microseconds since the Unix epoch.
     pub(super) fn start(clock: Arc<dyn Clock>) -> Self {
         let millis = u64::try_from(clock.now().0).unwrap_or_default();
         Self {
@@ -128,6 +125,7 @@ impl Monotonic {
         }
     }
 
+    /// Returns the wall time of the start plus the monotonic time since, so the result never jumps back.
     pub(super) fn now(&self) -> Moment {
         let now = self.clock.instant();
         let elapsed = now.saturating_duration_since(self.start_instant);
@@ -136,8 +134,9 @@ impl Monotonic {
 }
 
 impl Driver {
-    /// Coordinates this replica until `stop` is cancelled. Requests that are under way then are abandoned: their
-    /// result is as unknown as after a crash.
+    /// Runs the event loop of this replica's state machine until `stop` is cancelled. Its inputs come from the API
+    /// server, the workers and operators (`inbox`), peers, and queries for stored epochs (`Surveyed`). Pending requests
+    /// are abandoned at the end: their outcome is as unknown as after a crash.
     pub(super) async fn run(
         mut self,
         mut watch_events: mpsc::Receiver<Input>,
@@ -183,8 +182,8 @@ impl Driver {
         }
     }
 
-    /// Does everything that is due now: gossip, reports on links, and the replica's timers. Returns when to call this
-    /// again.
+    /// Does everything that is due: runs the gossip timers, tells the state machine which peers can be reached, and
+    /// runs its timers. Returns when to call this again.
     fn run_due_work(&mut self, in_flight: &mut InFlight) -> Option<Moment> {
         self.peers.gossip.handle_timeout(self.clock.now());
         let (link_reports, links_due) = {
@@ -254,7 +253,8 @@ impl Driver {
         self.carry_out(actions, in_flight);
     }
 
-    /// Carries out the actions of the replica's state machine, in order. Orders to the workers are batched.
+    /// Carries out the actions of the replica's state machine, in order. Commands about buckets (`Own`, `Release`,
+    /// `Drop`) reach the workers through `batch`; their match arms only keep the metrics.
     fn carry_out(&mut self, actions: Vec<Action>, in_flight: &mut InFlight) {
         let mut orders = Orders::default();
         for action in actions {
@@ -262,6 +262,7 @@ impl Driver {
             orders.add(&action);
             match action {
                 Action::Request { id, object, op } => {
+                    // The guard holds a join back while another process uses this Pod's name.
                     let answer = self.name_guard.request(self.objects.clone(), object, op);
                     let request = async move { (id, answer.await) };
                     in_flight.requests.push(Box::pin(request));
@@ -301,6 +302,7 @@ impl Driver {
         orders.flush(&*self.work, None);
     }
 
+    /// Updates the metrics from the replica's status (`standing`) and its totals of rejected messages (`ignored`).
     fn update_metrics(&mut self) {
         let (metrics, reported) = (&self.metrics, &mut self.reported);
         let is_name_taken = self.name_guard.is_in_use_elsewhere();
@@ -332,7 +334,7 @@ impl Driver {
         metrics.buckets.set(gauge_value(bucket_count));
     }
 
-    /// Logs an event of the replica in one line, and counts it.
+    /// Logs an event of the coordination in one line, and counts it. A `holder` is a replica's identity.
     fn log_event(&mut self, event: Event) {
         let metrics = &self.metrics;
         match event {
@@ -349,6 +351,7 @@ impl Driver {
                 info!(term, "leads");
             }
             Event::Deposed(why) => info!(?why, "leads no longer"),
+            // This replica was deposed as leader recently, so it delays its next takeover.
             Event::Damped => info!("would lead early, and waits: it was deposed of late"),
             Event::Challenged(holder) => info!(%holder, "asked whether it lives"),
             Event::Answered(holder) => info!(%holder, "answered: it lives"),
@@ -377,6 +380,7 @@ impl Driver {
                 owner,
                 stage,
             } => warn!(bucket = bucket.0, %owner, ?stage, "owner doesn't stop in time"),
+            // `highest` is the highest known version of the missing ShardMap. 0 means a new fleet.
             Event::Healing { highest: 0 } => {
                 info!("there is no ShardMap, and no core remembers one: it is made");
             }

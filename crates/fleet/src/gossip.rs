@@ -1,12 +1,10 @@
 //! Finds out which replicas are silent, by the gossip protocol SWIM.
 //!
-//! `foca` implements the protocol; here it gets a clock, its packets are sent, and its results are
-//! kept. A holder that is wrongly taken for silent comes back by itself, as a newer identity of the
-//! same holder.
+//! `foca` implements the protocol; here it gets a clock, its packets are sent, and its results are kept. A holder that
+//! is wrongly taken for silent comes back by itself, as a newer identity of the same holder.
 //!
-//! Each replica probes another one every 0.8 s. One that doesn't answer within that time is
-//! suspected, and 1.2 s later it is taken for silent: 2 to 4 s after it fell silent. In a fleet of
-//! ten this costs each replica less than 1 KB/s.
+//! Each replica probes another one every 0.8 s. One that doesn't answer within that time is suspected, and 1.2 s later
+//! it is taken for silent: 2 to 4 s after it fell silent. In a fleet of ten this costs each replica less than 1 KB/s.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -24,12 +22,10 @@ use coordination::{
 };
 use wire::swim::{Codec, Identity};
 
-/// Maximum size of a gossip packet, in bytes. When a replica joins, another one answers with a list of the replicas
-/// that it knows, and there is room for 30 of them with long names.
+/// Maximum size of a gossip packet, in bytes. The member list for a joining replica fits: 30 replicas with long names.
 pub(super) const MAX_PACKET_BYTES: usize = 4 * 1024;
 
-/// Maximum number of timers that are kept for the gossip library `foca`: it sets a few per member, and those of
-/// members that are long gone stay for a while.
+/// Maximum number of timers for `foca`: it sets a few per member, and those of members that are gone stay for a while.
 const MAX_TIMERS: usize = 4 * 1024;
 
 const fn ms(ms: u64) -> Duration {
@@ -96,7 +92,7 @@ impl Gossip {
         }
     }
 
-    /// Makes this replica gossip under this identity from now on.
+    /// Sets the identity under which this replica gossips. The first call starts the SWIM instance (`foca`).
     pub(super) fn become_holder(&mut self, now: Moment, identity: Identity) {
         self.outbox.now = now;
         if let Some(foca) = &mut self.foca {
@@ -130,8 +126,7 @@ impl Gossip {
         self.outbox.now = now;
         while let Some(timer) = self.outbox.pop_due_timer(now) {
             if let Some(foca) = &mut self.foca {
-                // After the process was paused, timers fire out of order: `foca` reports that as an
-                // error, and starts its probing anew.
+                // After a pause of the process, timers fire out of order: `foca` returns an error, and probes anew.
                 drop(foca.handle_timer(timer, &mut self.outbox));
             }
         }

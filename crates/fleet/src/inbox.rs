@@ -34,7 +34,6 @@ impl Inbox {
         self.changed.notify_one();
     }
 
-    /// Waits until an input has come.
     pub(super) async fn notified(&self) {
         self.changed.notified().await;
     }
@@ -54,7 +53,7 @@ impl PendingInputs {
     fn put(&mut self, input: Input) {
         match input {
             Input::Ready => self.is_ready = true,
-            // `Drain` is SIGTERM, which an operator's drain (`Vacate`) or `Undrain` must not override.
+            // `Drain` means SIGTERM, and is final: it overrides an operator's cordon (`Vacate`) and `Undrain`.
             Input::Drain => {
                 self.is_terminating = true;
                 self.drain = Some(input);
@@ -76,6 +75,7 @@ impl PendingInputs {
                 }
             }
             Input::Load(loads) => self.load.extend(loads),
+            // These inputs come from watches, peers and the API server, and never through this inbox.
             Input::Answer { .. }
             | Input::Seen { .. }
             | Input::Current
@@ -87,6 +87,8 @@ impl PendingInputs {
         }
     }
 
+    /// Turns the merged reports of workers and operators into inputs for the replica's state machine: readiness, the
+    /// drain request, stopped buckets (shards), refused writes, and loads, in this order.
     fn into_inputs(self) -> Vec<Input> {
         let ready = self.is_ready.then_some(Input::Ready);
         let released = self.released.into_iter();

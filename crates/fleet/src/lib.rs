@@ -1,5 +1,4 @@
-//! Connects a replica's coordination to the outside: clocks, the API server, the other replicas,
-//! this pod's workers.
+//! Connects a replica's coordination to the outside: clocks, the API server, the other replicas, this pod's workers.
 //!
 //! ```text
 //!  watch ────────┐                         ┌──▶ objects    Leases, ShardMap, by compare-and-swap
@@ -69,22 +68,17 @@ const EVENT_QUEUE: usize = 512;
 pub trait Work: Send + Sync + 'static {
     /// Tells the workers that this process acts under the identity `holder` from now on.
     fn became(&self, holder: Holder);
-    /// Starts work on the buckets. If the workers work on a bucket already, they only use the new epoch for its
-    /// writes from now on, without a pause.
+    /// Starts work on the buckets. Workers that have a bucket already switch to the new epoch without a pause.
     fn own(&self, buckets: &[(Bucket, Epoch)]);
-    /// Stops work on the buckets: the workers start nothing new, finish what is in flight, commit, and then report
-    /// [`Input::Released`].
+    /// Stops work on the buckets: starts nothing new, finishes what is in flight, commits, reports [`Input::Released`].
     fn release(&self, buckets: &[(Bucket, Epoch)]);
     /// Abandons the buckets at once, without finishing anything.
     fn drop_buckets(&self, buckets: &[Bucket]);
     /// Sets whether the workers may start any writes.
     fn gate(&self, open: bool);
-    /// Sets the buckets that this pod takes over when their owners die. The workers keep their caches for these
-    /// buckets filled.
+    /// Sets the buckets for which the workers keep caches warm, to take over when their owners die.
     fn standby(&self, buckets: Vec<Bucket>);
-    /// Returns the highest epoch that each gateway's journal has stored, and the highest one in all Ingestors'
-    /// statuses. The epoch is a number that the owner of a bucket adds to each write. Journals and statuses that
-    /// can't be asked are left out.
+    /// Returns the highest epoch in each gateway's journal and in all Ingestors' statuses, as far as they answer.
     fn survey(&self) -> BoxFuture<'_, Vec<Epoch>>;
 }
 
@@ -98,8 +92,7 @@ pub struct Options {
     pub place: FleetNames,
     pub timing: Timing,
     pub assign: Assign,
-    /// Seed for random pauses, and for the random number by which this process recognizes its own member Lease. It
-    /// must differ between processes.
+    /// Seed for jitter, and for the nonce in this process's member Lease. It must differ between processes.
     pub seed: u64,
 }
 
@@ -143,7 +136,7 @@ pub struct Handle {
     namesake: channel::Receiver<Option<Namesake>>,
 }
 
-/// Starts a replica, whose tasks run as part of `tasks`.
+/// Starts a replica's coordination as part of `tasks`: its watches, its gRPC server for peers, and its event loop.
 ///
 /// # Errors
 /// The coordination can't start, for one of the reasons in [`Error`]. No task is running then.
@@ -236,7 +229,7 @@ fn check_certificate(me: &Me, credentials: &Credentials) -> Result<(), Error> {
     })
 }
 
-/// Creates this replica's greeting. Its incarnation is filled in once it has one.
+/// Creates this replica's handshake message for peers. Its incarnation (restart counter) is 0 until it has joined.
 fn hello_template(me: &Me, admin: Arc<str>) -> Hello {
     Hello {
         fleet: Arc::clone(&me.fleet),
@@ -293,8 +286,7 @@ impl Handle {
         self.namesake.clone()
     }
 
-    /// Returns a token that is cancelled once this replica has given its buckets and the leadership away, and the
-    /// process may end.
+    /// Returns a token that is cancelled once this replica has given everything away, and the process may end.
     #[must_use]
     pub fn ended(&self) -> CancellationToken {
         self.ended.clone()

@@ -62,6 +62,9 @@ pub(super) struct Metrics {
 }
 
 impl Metrics {
+    /// Registers the metrics of the coordination. In their names and help texts, a "holder" is a replica's identity, a
+    /// "mark" declares another replica dead, a "death" makes this one rejoin, a "healing" recreates a lost ShardMap,
+    /// and the "gate" lets workers start writes ("effects").
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let add = Registrar(registry);
         let seconds = HistogramOpts::new(
@@ -141,14 +144,14 @@ impl Metrics {
             .inc();
     }
 
-    /// Raises the counter of messages that were refused for a reason to the replica's own `total`. `last_totals` has
-    /// the totals of earlier calls.
+    /// Raises the counter of messages refused for `why` to the replica's `total`. `last_totals` has the earlier totals.
     pub(super) fn sync_refused(&self, last_totals: &mut BTreeMap<Why, u64>, why: Why, total: u64) {
         let last_total = last_totals.insert(why, total).unwrap_or_default();
         let counter = self.messages_refused.with_label_values(&[why.label()]);
         counter.inc_by(total.saturating_sub(last_total));
     }
 
+    /// Counts that this replica has declared a peer dead: for closed ports, an unanswered probe or an expired Lease.
     pub(super) fn count_mark(&self, evidence: Evidence) {
         let label = match evidence {
             Evidence::Refused => "refused",
@@ -158,6 +161,8 @@ impl Metrics {
         self.marks.with_label_values(&[label]).inc();
     }
 
+    /// Counts that this core has lost its identity in the fleet. A peer declared it dead in its Lease (`Marked`) or in
+    /// the ShardMap (`Down`), another process replaced it (`Superseded`), or its Lease vanished (`Lost`).
     pub(super) fn count_death(&self, death: Death) {
         let label = match death {
             Death::Marked => "marked",

@@ -5,9 +5,8 @@
 //! held back while another process with this name lives: the Lease names an address that isn't this
 //! process's own, something listens there, and the Lease is renewed.
 //!
-//! A process that has ended without a goodbye delays its successor by no more than a connection that is
-//! refused. Where the address answers nothing at all, as after the loss of a node, the Lease must stay
-//! unchanged for as long as makes it stale to everybody.
+//! After a crash, one refused connection is enough for the successor to join. If the address doesn't answer at all, as
+//! after the loss of a node, the successor waits until the Lease has expired.
 
 use std::{collections::VecDeque, fmt, sync::Arc, time::Duration};
 
@@ -26,9 +25,7 @@ use coordination::{
 /// Interval at which this process checks whether another one with the same name still accepts connections.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Number of nonces that this process remembers. A nonce is a random number that the process writes into its member
-/// Lease when it joins the fleet, to recognize the Lease as its own. While it writes a new one, the Lease still
-/// shows the one before, so it must remember more than one.
+/// Number of own nonces that are remembered. While a new one is written, the member Lease still shows the one before.
 const MAX_NONCES: usize = 4;
 
 /// Another process that lives under the same Pod name as this one.
@@ -62,6 +59,7 @@ pub(super) struct NameGuard {
 }
 
 impl fmt::Display for Namesake {
+    /// Writes the error for a duplicate Pod name. `holder` (an identity), `address` and `pod_uid` are the other's.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             holder,
@@ -89,6 +87,8 @@ impl fmt::Display for Namesake {
 }
 
 impl NameGuard {
+    /// Creates the guard that keeps this process (`me`) out of the fleet while a namesake, another process with the
+    /// same Pod name, is a member. A namesake counts as gone if it doesn't renew the member Lease for `stale_after`.
     pub(super) fn new(me: &Me, stale_after: Duration) -> Self {
         Self {
             me: me.clone(),
@@ -171,8 +171,7 @@ impl NameGuard {
         })
     }
 
-    /// Returns the random nonce (`claim`) that a request writes into this process's member Lease, if the process joins
-    /// the fleet by this request.
+    /// Returns the random nonce (`claim`) in a request by which this process joins the fleet. `None`: another request.
     fn joining_nonce(&self, object: &Object, op: &Op) -> Option<u64> {
         let (Op::Create(record) | Op::Replace { record, .. }) = op else {
             return None;
@@ -189,14 +188,16 @@ impl NameGuard {
         }
     }
 
-    /// Returns the other process with this Pod name, if the member Lease shows that one lives.
+    /// Returns the other process with this Pod name, if the member Lease says that it is alive. The Lease's `claim` is
+    /// the random nonce of its writer.
     fn live_namesake(&self) -> Option<Namesake> {
         let lease = self.lease.borrow();
         let Lease {
             record,
             is_writer_gone,
         } = lease.as_ref()?;
-        // If the Lease has this process's own address, its writer must have ended and freed the port.
+        // A writer at this process's own address must have ended and freed the port. That isn't trusted once another
+        // process has taken the Lease from this one.
         let is_elsewhere = self.was_displaced || record.address != self.me.address;
         let is_alive = record.life == Life::Live
             && !is_writer_gone
@@ -226,9 +227,9 @@ impl NameGuard {
     }
 }
 
-/// Waits until the writer of the member Lease has ended, and returns true. It has ended if it hasn't renewed the Lease
-/// for `stale_after`, or, unless it has displaced this process, if its port refuses connections. Returns false if the
-/// Lease is deleted, or says that its holder is dead or has left.
+/// Waits until the other process with this Pod name has ended, and returns true: it hasn't renewed the member Lease for
+/// `stale_after`, or its port refuses connections. The port is ignored if that process has taken the Lease from this
+/// one before. Returns false if the Lease is deleted or no longer `Live`, so that the caller must read it again.
 async fn wait_until_gone(
     lease: &watch::Sender<Option<Lease>>,
     stale_after: Duration,
@@ -251,6 +252,7 @@ async fn wait_until_gone(
             () = port_closed => {}
             () = tokio::time::sleep(stale_after) => {}
         }
+        // Returning false stores the flag without waking the receivers.
         lease.send_if_modified(|stored| {
             if let Some(lease) = stored.as_mut().filter(|lease| lease.record == record) {
                 lease.is_writer_gone = true;

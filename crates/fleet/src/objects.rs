@@ -1,5 +1,4 @@
-//! Sends a replica's requests about Leases and the `ShardMap` to the API server. Each request is one call, and gets
-//! one answer.
+//! Sends a replica's requests about Leases and the `ShardMap` to the API server: one call and one answer for each.
 
 use std::{sync::Arc, time::Duration};
 

@@ -45,9 +45,8 @@ const DISCONNECTED_LIMIT: Duration = Duration::from_secs(3);
 /// Interval at which this replica announces itself to connected replicas that gossip doesn't list yet.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Time for which this replica goes on to watch another one whose member Lease is missing. Somebody may have
-/// deleted the Lease by hand while the other replica lives, and if its process ends soon after, this replica must
-/// still notice that.
+/// Time for which a replica without a member Lease is still watched. The Lease may have been deleted by hand, and the
+/// end of that replica's process must still be noticed.
 const LEASELESS_RETENTION: Duration = Duration::from_mins(1);
 
 /// Maximum number of known replicas. Beyond it, a pod that connects without a known member Lease is ignored. The
@@ -163,7 +162,8 @@ impl Peers {
 
     /// Starts to connect to `pod` if this replica is the one to dial: of two pods, the one with the smaller name does.
     fn dial_if_needed(&mut self, pod: &PodName) {
-        if *pod <= self.net.local_pod || self.hello.borrow().is_none() {
+        let has_joined_fleet = self.hello.borrow().is_some();
+        if *pod <= self.net.local_pod || !has_joined_fleet {
             return;
         }
         let Some(peer) = self.by_pod.get_mut(pod) else {
@@ -211,8 +211,7 @@ impl Peers {
         None
     }
 
-    /// Registers a new connection to another replica. Repeats this replica's greeting if its identity has changed since
-    /// the handshake.
+    /// Registers a new connection to a peer. Sends a new handshake if this replica's identity has changed meanwhile.
     fn on_opened(&mut self, now: Moment, new: NewConnection) {
         if !self.by_pod.contains_key(&new.pod) && self.by_pod.len() >= MAX_PEERS {
             return;
@@ -233,8 +232,7 @@ impl Peers {
         self.update_link_gauge();
     }
 
-    /// Handles a frame from another replica, unless its connection was replaced. Returns a message for the
-    /// coordination.
+    /// Handles a peer's frame, unless its connection was replaced. Returns a message for the state machine, if any.
     fn on_payload(
         &mut self,
         now: Moment,
@@ -325,8 +323,9 @@ impl Peers {
         }
     }
 
-    /// Returns the reports on which replicas can be reached that are due, because they are new or must be repeated, and
-    /// when to call this next. `accepted` has the links as the coordination knows them.
+    /// Returns the due reports on whether peers can be reached, and when to call this next. A report is due if it is
+    /// new or must be repeated. `known_links` is what the state machine knows already. Also announces this replica to
+    /// connected peers that gossip doesn't list yet.
     pub(super) fn link_reports(
         &mut self,
         now: Moment,
@@ -374,9 +373,9 @@ impl Peer {
         self.connection.as_ref().map(|open| open.id) == Some(connection_id)
     }
 
-    /// Returns when to report the state of the link to this peer to the coordination, which knows it as `accepted`. A
-    /// changed state is due now. Reports are then repeated, since the coordination ignores them while it takes the peer
-    /// for dead. `None`: the peer is reached, and the coordination knows that.
+    /// Returns when to report this peer's reachability (`link`) to the state machine. A change is due now. Reports are
+    /// then repeated, since the state machine ignores them while it takes the peer for dead. `None`: the peer is
+    /// reached, and the state machine knows that (`known_link`).
     fn next_report(
         &self,
         now: Moment,
@@ -395,8 +394,8 @@ impl Peer {
         }
     }
 
-    /// Returns whether this replica reaches the peer, and when that changes by itself: a peer that isn't connected, or
-    /// is silent in gossip, counts as reached for a short time after it last sent something.
+    /// Returns this peer's reachability, and the time at which that result expires, if it does. A peer that is
+    /// disconnected, or down in gossip, still counts as reached for a grace period after it last sent something.
     fn link(&self, now: Moment, is_silent: bool) -> (Link, Option<Moment>) {
         if self.connection.is_none() && self.ports_refuse {
             return (Link::Refused, None);

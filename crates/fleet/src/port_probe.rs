@@ -15,10 +15,9 @@ use coordination::names::PodName;
 /// Time within which the kernel of a running node answers an attempt to connect.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Pauses between checks whether another replica's ports refuse connections, because its process has ended. The
-/// first pauses are short, since a dying process closes its sockets one after the other, over some milliseconds.
-/// After that, a check each quarter of a second is enough: its result is valid for one second, and a replica that
-/// comes back connects by itself.
+/// Pauses between checks whether another replica's ports refuse connections. The first ones are short, since a dying
+/// process closes its sockets over some milliseconds. After that, 250 ms are enough: a result is valid for one second,
+/// and a replica that comes back connects by itself.
 const PAUSES: [Duration; 7] = [
     Duration::ZERO,
     Duration::from_millis(2),

@@ -35,8 +35,7 @@ pub struct Snapshot {
     /// Version of the ShardMap that this replica follows.
     pub version: u64,
     pub leads: bool,
-    /// True if this replica may begin writes for its buckets, such as new Observations. It may not while it can't
-    /// confirm that it still owns the buckets.
+    /// True if this replica may begin writes. It may not while it can't confirm that it still owns its buckets.
     pub gate_open: bool,
     /// True if this replica is giving all its buckets and the leadership to others.
     pub draining: bool,
@@ -79,8 +78,7 @@ pub struct Member {
     pub epochs: BTreeMap<u64, String>,
 }
 
-/// A bucket for which this replica processes the events, and the progress of this work. If the bucket is to move,
-/// it is listed until its next owner has taken it.
+/// Progress of this replica's work on a bucket. A moving bucket is listed until its next owner has taken it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Work {
@@ -106,7 +104,9 @@ pub struct Move {
 }
 
 impl Snapshot {
-    /// Returns the view that `replica` has of its fleet at `now`.
+    /// Describes what `replica` knows of its fleet. `term` numbers a leadership: the snapshot has the leader Lease's
+    /// and the ShardMap's, while the replica's status (`standing`) has one only if it leads. `gate_open` means that it
+    /// may write, and `healing` that it is recreating a lost ShardMap.
     #[must_use]
     pub fn of(fleet: &str, replica: &Replica, now: Moment) -> Self {
         let status = replica.standing();
@@ -182,6 +182,7 @@ fn members(replica: &Replica, map: Option<&ShardMapSpec>, now: Moment) -> Vec<Me
     members.into_values().collect()
 }
 
+/// Lists the buckets (shards) that are moving. The leader asks their owner to stop, then warns it, then fences it out.
 fn moves(map: &ShardMapSpec) -> Vec<Move> {
     let moves = map.moves.iter().map(|(bucket, transfer)| Move {
         bucket: bucket.0,
@@ -206,6 +207,7 @@ const fn progress_name(progress: Progress) -> &'static str {
     }
 }
 
+/// Returns the name of a peer's reachability: it answers, its ports refuse connections, or it times out (`Silent`).
 const fn link_name(link: Link) -> &'static str {
     match link {
         Link::Reached => "reached",
@@ -223,6 +225,7 @@ const fn state_name(state: MemberState) -> &'static str {
     }
 }
 
+/// Returns the name of a replica's state in its member Lease: alive, declared dead (`Marked`), or left (`Gone`).
 const fn life_name(life: Life) -> &'static str {
     match life {
         Life::Live => "Live",

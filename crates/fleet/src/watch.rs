@@ -118,13 +118,13 @@ impl Watch {
             let previous_version = resume_version.clone();
             let watching = self.list_and_watch(&mut known, &mut resume_version, &mut backoff);
             let error = match watching.await {
-                // The watch has shown something: the next one resumes behind it.
+                // The watch ended normally after some events: the next one resumes at the last version.
                 Ok(()) if resume_version != previous_version => continue,
                 Ok(()) => WatchError::Empty,
                 Err(WatchError::ReceiverGone) => return,
                 Err(error) => error,
             };
-            // A watch that fails twice from one version would always fail there: list anew.
+            // Each event resets the backoff, so a raised one means a second failure at this version: list anew.
             let failed_twice = backoff > MIN_BACKOFF && !matches!(error, WatchError::Empty);
             if failed_twice
                 || matches!(
@@ -137,6 +137,7 @@ impl Watch {
             self.log_interruption(&error, backoff, &mut trouble);
             tokio::time::sleep(backoff.mul_f64(0.5 + 0.5 * rand::random::<f64>())).await;
             if matches!(error, WatchError::Status(404)) {
+                // The CRD is probably not installed, so the next attempt waits longer.
                 tokio::time::sleep(MISSING_WAIT).await;
             }
             backoff = (backoff * 2).min(MAX_BACKOFF);
@@ -263,6 +264,8 @@ impl Watch {
         Ok(version)
     }
 
+    /// Passes a listed or watched Lease or ShardMap to the replica's state machine, and adds its key to `known_keys`.
+    /// Objects that don't belong to the fleet are ignored.
     async fn report_object(
         &self,
         known: &mut BTreeSet<Object>,
@@ -285,9 +288,8 @@ impl Watch {
         }
     }
 
-    /// Tells this replica that the ShardMap which it knows from the watch is still the newest one. The ShardMap may
-    /// stay unchanged for long, and the replica couldn't tell that from a broken watch. Leases are renewed every
-    /// few seconds, so a watch on Leases needs no such confirmation.
+    /// Tells this replica that its ShardMap is still the newest one, since it couldn't tell a long unchanged map from a
+    /// broken watch. Leases are renewed every few seconds, so their watch needs no such confirmation.
     async fn confirm_current(&self) -> Result<(), WatchError> {
         match self.kind {
             Kind::Map => self.send(Input::Current).await,
@@ -300,7 +302,9 @@ impl Watch {
         sent.map_err(|_gone| WatchError::ReceiverGone)
     }
 
+    /// Sends a list or watch request with this `query`: for all Leases of the namespace, or for the fleet's ShardMap.
     async fn get(&self, query: &str) -> Result<Response<Body>, WatchError> {
+        // `Object::Leader` only selects the resource `leases`, not one Lease.
         let object = match self.kind {
             Kind::Leases => Object::Leader,
             Kind::Map => Object::Map,
@@ -330,6 +334,7 @@ impl Watch {
     }
 }
 
+/// Creates the watch event which tells the replica that a Lease or the ShardMap doesn't exist.
 const fn absent(object: Object) -> Input {
     Input::Seen {
         object,

@@ -15,14 +15,12 @@ use coordination::{
 mod key {
     /// The UID of the Pod that last wrote the Lease.
     pub(super) const POD_UID: &str = "zen.io/pod-uid";
-    /// The term. The leader Lease has the present term, if that is too large for the field `leaseTransitions`. A member
-    /// Lease has the highest term that the member has seen or heard of.
+    /// The leader's term if it is too large for `leaseTransitions`; on a member Lease, the highest known term.
     pub(super) const TERM: &str = "zen.io/term";
     pub(super) const RENEWALS: &str = "zen.io/renewals";
     /// On a released leader Lease: the replica that should take it first.
     pub(super) const HEIR: &str = "zen.io/heir";
-    /// A random number that a process writes into its member Lease when it joins the fleet. By it the process can tell
-    /// the Lease from one that another process with the same Pod name has written.
+    /// A random nonce, by which a process tells its Lease from one that a process with the same Pod name has written.
     pub(super) const CLAIM: &str = "zen.io/claim";
     /// The address at which other replicas reach the pod.
     pub(super) const ADDRESS: &str = "zen.io/address";
@@ -74,7 +72,9 @@ pub(super) fn encode_leader(record: &LeaderRecord, duration: Seconds) -> Value {
     lease_json(annotations, spec)
 }
 
-/// Encodes the Lease by which a replica shows that it lives. With `is_pod_owned`, it is deleted with its Pod.
+/// Encodes the Lease by which a replica shows that it lives. With `is_pod_owned`, it is deleted with its Pod. `claim`
+/// is the writer's nonce. `seen` and `released` are ShardMap versions: the highest known, and that of an acknowledged
+/// handover (0: none). A `challenge` names a replica that asks for proof that this one lives.
 pub(super) fn encode_member(record: &MemberRecord, duration: Seconds, is_pod_owned: bool) -> Value {
     let mut annotations = Map::new();
     let mut annotation =
@@ -105,8 +105,7 @@ pub(super) fn encode_member(record: &MemberRecord, duration: Seconds, is_pod_own
         "renewTime": micro_time(record.renewed),
     });
     let mut value = lease_json(annotations, spec);
-    // The Pod's UID is unknown if a replica was declared dead after its Lease was deleted. The API server refuses an
-    // owner reference without a UID.
+    // The API server refuses an owner without a UID. It is unknown for a replica declared dead without a Lease.
     let is_pod_owned = is_pod_owned && !record.pod_uid.is_empty();
     if is_pod_owned && let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut)
     {
@@ -130,6 +129,7 @@ fn lease_json(annotations: Map<String, Value>, spec: Value) -> Value {
     })
 }
 
+/// Returns the name of a replica's state in its member Lease: alive, declared dead (`Marked`), or left (`Gone`).
 const fn life_name(life: Life) -> &'static str {
     match life {
         Life::Live => "Live",
@@ -150,8 +150,7 @@ fn micro_time(moment: Moment) -> String {
 
 // === reading ===
 
-/// Decodes the leader Lease. The term (number of the leadership) is in `leaseTransitions`, or in an annotation if it
-/// exceeds 32 bits.
+/// Decodes the leader Lease. The term (leadership number) is in `leaseTransitions`, or beyond 32 bits in an annotation.
 pub(super) fn decode_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
     let lease = Lease(value);
     let transitions = lease.spec("leaseTransitions").and_then(Value::as_u64);
@@ -176,7 +175,9 @@ pub(super) fn decode_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
     })
 }
 
-/// Decodes the member Lease of `pod`.
+/// Decodes the member Lease of `pod`. `claim` is the writer's nonce, and `Marked` means declared dead. `seen` and
+/// `released` are ShardMap versions: the highest known, and that of an acknowledged handover. A `challenge` names a
+/// replica that asks for proof that this one lives.
 pub(super) fn decode_member(value: &Value, pod: &PodName) -> Result<MemberRecord, Malformed> {
     let lease = Lease(value);
     let text = lease.spec("holderIdentity").and_then(Value::as_str);
@@ -265,6 +266,7 @@ impl<'v> Lease<'v> {
             .map_err(|_invalid| Malformed::wrong(key, text, expected))
     }
 
+    /// Parses a required annotation as a number up to `MOST` (2^52 − 1), which JSON numbers hold exactly.
     fn number(self, key: &'static str) -> Result<u64, Malformed> {
         let expected = "must be a number below 2^52";
         let number = self.parsed(key, expected)?;

@@ -1,9 +1,8 @@
 //! Encodes the records of the coordination for the API server, as real Leases and the `ShardMap` in JSON. The
 //! modules [`message`] and [`swim`] encode the messages between replicas, as bytes.
 //!
-//! There is no I/O here. Where a Lease has a field for something, that is used, so that
-//! `kubectl get leases` tells who leads and who lives; the rest are annotations. What can't be read
-//! is [`Record::Malformed`] and says why.
+//! There is no I/O here. Where a Lease has a field for something, that is used, so that `kubectl get leases` tells who
+//! leads and who lives; the rest are annotations. What can't be read is [`Record::Malformed`] and says why.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
@@ -36,8 +35,7 @@ pub struct FleetNames {
 #[doc(hidden)]
 pub use FleetNames as Place;
 
-/// Value of `leaseDurationSeconds` in a Lease. It tells readers that are not replicas after how many seconds the
-/// Lease is stale: [`coordination::timing::Timing::lease`] in whole seconds.
+/// `leaseDurationSeconds` of a Lease, for readers that are not replicas: [`coordination::timing::Timing::lease`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seconds(pub u32);
 
@@ -72,6 +70,7 @@ impl Malformed {
 }
 
 impl FleetNames {
+    /// Returns the name of the leader Lease, a member Lease or the ShardMap. The prefix `release` is the fleet's name.
     #[must_use]
     pub fn name(&self, object: &Object) -> String {
         match object {
@@ -81,7 +80,8 @@ impl FleetNames {
         }
     }
 
-    /// Returns which of the fleet's objects a Lease with this name is. `None`: it doesn't belong to the fleet.
+    /// Parses the name of a Lease: `<release>-leader` or `<release>-member-<pod>`, where `release` is the prefix of
+    /// this fleet's objects. `None`: the Lease doesn't belong to the fleet.
     #[must_use]
     pub fn lease(&self, name: &str) -> Option<Object> {
         let suffix = name.strip_prefix(&*self.release)?;
@@ -92,8 +92,8 @@ impl FleetNames {
         Some(Object::Member(coordination::names::PodName(pod.into())))
     }
 
-    /// Encodes a Lease or the ShardMap as JSON, to create it or, with `metadata.resourceVersion` added, to replace
-    /// it. Returns `None` for [`Record::Malformed`], which has no such form.
+    /// Encodes `record` as the JSON of the Lease or ShardMap that `key` names. For a replace, the caller adds the
+    /// resourceVersion. With `self.owned`, a member Lease is owned by its Pod. `None`: the record is malformed.
     #[must_use]
     pub fn encode(&self, object: &Object, record: &Record, duration: Seconds) -> Option<Value> {
         let mut value = match record {

@@ -15,8 +15,7 @@ use coordination::{
     text,
 };
 
-/// Maximum size of a frame between two replicas, in bytes: a ShardMap takes half of it, all buckets with their
-/// epochs a quarter.
+/// Maximum size of a frame between replicas, in bytes: a ShardMap takes half, all buckets with epochs a quarter.
 pub const MOST_FRAME: usize = 64 * 1024;
 
 /// Maximum size of a ShardMap in a message, in bytes: twice what one in the API may have.
@@ -89,6 +88,8 @@ pub(super) fn encode_holder(holder: &Holder) -> proto::Holder {
     }
 }
 
+/// Decodes a replica's identity. It is written `pod#incarnation` elsewhere, so the pod's name must not contain `#`. The
+/// incarnation (restart counter) is at most `MOST`, 2^52 − 1.
 pub(super) fn decode_holder(holder: Option<proto::Holder>) -> Result<Holder, Malformed> {
     let holder = holder.ok_or(Malformed("a holder is missing"))?;
     let name = &holder.pod;
@@ -101,7 +102,9 @@ pub(super) fn decode_holder(holder: Option<proto::Holder>) -> Result<Holder, Mal
     })
 }
 
-/// Encodes a message to another replica, without fleet and protocol: the connection's [`Hello`] has them.
+/// Encodes a message to another replica. The fleet's name and the protocol version are in the connection's [`Hello`]. A
+/// `Hint` carries only the ShardMap's version. `Recall` is query `number` about a lost ShardMap, and `Remember` answers
+/// it with the `highest` known version.
 #[must_use]
 pub fn encode(message: &Message) -> proto::Message {
     use proto::message::Body as Wire;
@@ -147,7 +150,8 @@ pub fn encode(message: &Message) -> proto::Message {
     }
 }
 
-/// Decodes a message that came over a connection which began with `hello`.
+/// Decodes a message from the replica whose handshake was `hello`. A `Hint` carries only the ShardMap's version.
+/// `Recall` is query `number` about a lost ShardMap, and `Remember` answers it with the `highest` known version.
 pub fn decode(message: proto::Message, hello: &Hello) -> Result<Message, Malformed> {
     use proto::message::Body as Wire;
     let body = match message.body {
@@ -232,6 +236,7 @@ const fn encode_link(link: Link) -> proto::Link {
     }
 }
 
+/// Decodes the result in a vote on whether a peer can be reached: it answers, refuses connections, or times out.
 const fn decode_link(link: proto::Link) -> Result<Link, Malformed> {
     match link {
         proto::Link::Reached => Ok(Link::Reached),

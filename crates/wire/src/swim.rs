@@ -1,7 +1,6 @@
 //! Encodes and decodes the packets of the gossip protocol SWIM as bytes, as the gossip library `foca` needs it.
 //!
-//! An identity is kept as the bytes in which it came, so that fields which this build doesn't know
-//! are passed on.
+//! An identity is kept as the bytes in which it came, so that fields which this build doesn't know are passed on.
 
 use std::{fmt, sync::Arc};
 
@@ -15,8 +14,7 @@ use super::{
 };
 use coordination::names::{Holder, PodName};
 
-/// Maximum size of one part of a gossip packet, in bytes: an identity with names of full length, and room for
-/// fields of later builds.
+/// Maximum size of one part of a gossip packet, in bytes: an identity with the longest names, and room for new fields.
 const MAX_PART_BYTES: usize = 2 * 1024;
 
 /// Identity of a replica in the gossip protocol SWIM: `pod#incarnation`, and a number (`rejoins`). The number rises
@@ -29,7 +27,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Creates the gossip identity of a replica that begins to gossip.
+    /// Creates the first gossip identity of the replica `holder`. The counter `rejoins` is called `life` on the wire.
     #[must_use]
     pub fn new(holder: &Holder, region: &str, zone: &str, address: &str) -> Self {
         let wire = proto::Identity {
@@ -57,6 +55,7 @@ impl Identity {
         &self.holder
     }
 
+    /// Decodes a replica's gossip identity, and keeps its bytes. The counter `rejoins` is called `life` on the wire.
     fn decode(bytes: Bytes) -> Result<Self, Malformed> {
         let wire = proto::Identity::decode(&*bytes);
         let wire = wire.map_err(|_wire| Malformed("an identity can't be read"))?;
@@ -67,7 +66,7 @@ impl Identity {
         })
     }
 
-    /// Encodes only the fields that identify the replica, without its region, zone and address.
+    /// Encodes only what identifies the replica: `pod#incarnation` (`holder`), and `rejoins` (`life` on the wire).
     fn encode_minimal(&self) -> Bytes {
         let wire = proto::Identity {
             holder: Some(message::encode_holder(&self.holder)),
@@ -95,8 +94,8 @@ impl fmt::Debug for Identity {
 impl foca::Identity for Identity {
     type Addr = PodName;
 
-    /// Returns a new gossip identity for a replica that the others took for gone because it was silent. They ignore
-    /// its old identity from then on, so with a new one it comes back at once.
+    /// Returns a new gossip identity for a replica that the others have declared down, since they now ignore its old
+    /// one. The new identity has the next value of `rejoins`, which is called `life` on the wire.
     fn renew(&self) -> Option<Self> {
         let mut wire = proto::Identity::decode(&*self.bytes).ok()?;
         wire.life = self.rejoins.checked_add(1)?;
@@ -177,6 +176,7 @@ impl foca::Codec<Identity> for Codec {
         write_part(&wire, buffer)
     }
 
+    /// Decodes a SWIM membership update. On the wire, `who` is the identity and `refutations` the incarnation number.
     fn decode_member(&mut self, buffer: impl Buf) -> Result<Member<Identity>, Malformed> {
         let wire: proto::Update = read_part(buffer)?;
         let state = match wire.state() {

@@ -13,15 +13,13 @@ const BOUND_PERCENT: u128 = 110;
 #[derive(Debug)]
 pub(super) struct Assigner<'a> {
     slots: &'a Slots<'a>,
-    /// Buckets to assign to pods, sorted by falling cost, then by number. Heavy buckets are placed first, while
-    /// there is room for them.
+    /// Buckets to assign, by falling load, then by number: heavy ones are placed first, while there is room.
     buckets: Vec<Item<'a>>,
-    /// Sum of the costs of all `buckets`. The cost of a bucket is its load, or 1 if it has none.
+    /// Sum of the loads of all `buckets`. An idle bucket counts as 1.
     total_cost: u64,
-    /// Sum of the weights of all pods that may own buckets. A pod's fair share is `total_cost` × its weight / this.
+    /// Sum of the weights of all eligible pods. A pod's fair share is `total_load` × its weight / this.
     total_weight: u64,
-    /// Load that a pod may always have above its fair share. Its limit is the fair share plus this number, or 110 %
-    /// of the fair share if that is more.
+    /// Load that a pod is allowed above its fair share. If 10 % of the share is more, that applies.
     slack: u64,
     loads: LoadTable,
 }
@@ -42,8 +40,7 @@ struct LoadTable {
     limit: PerSlot,
 }
 
-/// Possible move of a bucket from an overloaded pod to another one. Moves can be compared: the smallest is the
-/// best.
+/// Possible move of a bucket from an overloaded pod to another one. The smallest is the best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Transfer {
     preference: Preference,
@@ -53,19 +50,16 @@ struct Transfer {
     cost: u64,
 }
 
-/// Pods that may take a bucket with a certain `cost` from one overloaded pod. They are the same for all of that pod's
-/// buckets with this cost, so they are found only once.
+/// Pods that may take a bucket with this `load` from one overloaded pod. They are computed once for each load.
 #[derive(Debug)]
 struct MoveCandidates {
     cost: u64,
     eligible: PerSlot,
-    /// Newest build that runs on any of the pods which may take the bucket, as a rank: 0 is the newest build in the
-    /// fleet, 1 the one before it. `None`: no pod may take the bucket.
+    /// Rank of the newest build among these pods; 0 is the newest in the fleet. `None`: no pod may take the bucket.
     newest_build: Option<usize>,
 }
 
-/// Preference for a pod as the next owner of a bucket: first a newer build, then another zone, then the order of
-/// the consistent-hash ring. The smallest value is the best.
+/// Sort key of a pod as the next owner of a bucket. The smallest is the best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Preference {
     build: usize,
@@ -88,7 +82,7 @@ impl<'a> Assigner<'a> {
             load: slots.zeros(),
             limit: load_limits(slots, None, total_cost, slack),
         };
-        // Looks up a bucket's owner, and adds the bucket's cost to that pod's load.
+        // Looks up a bucket's owner, and adds the bucket's load to that pod's.
         let to_item = |(bucket, cost)| {
             let holder = current.get(&bucket);
             let owner = holder.and_then(|holder| slots.slot(holder));
@@ -124,9 +118,8 @@ impl<'a> Assigner<'a> {
         }
     }
 
-    /// Moves buckets away from overloaded pods, as long as a move improves the balance by at least `gain_percent`
-    /// of the mean load. Each move brings the loads of two pods closer together, so the loop ends. A second call
-    /// moves nothing.
+    /// Moves buckets (shards) off overloaded pods while a move improves the balance by `gain_percent` of the mean
+    /// load. Each move brings two pods' loads closer together, so the loop ends. A second call moves nothing.
     pub(super) fn balance(&mut self, gain_percent: u32) {
         let mut moved = true;
         while moved {
@@ -144,13 +137,13 @@ impl<'a> Assigner<'a> {
         }
     }
 
-    /// Returns the best move of a bucket away from the pod `from`. If the pod's load is 10 above its limit, it
-    /// gives away a bucket with a load of 10, else of 9, 8 and so on, and only then one of 11 or more: so few
-    /// buckets and little load move. `None`: the pod is within its limit, or no move improves the balance enough.
+    /// Returns the best move of a bucket (shard) away from the overloaded pod `from`. To keep moves few and small, it
+    /// prefers the heaviest bucket that doesn't exceed the pod's excess load, else the lightest one that does. `None`:
+    /// the pod is within its limit, or no move improves the balance by `gain_percent` of the mean load.
     fn best_move(&self, from: SlotId, gain_percent: u32) -> Option<Transfer> {
         let (load, limit) = (self.loads.load.get(from), self.loads.limit.get(from));
         let excess = load.checked_sub(limit).filter(|excess| *excess > 0)?;
-        // `buckets` is sorted by falling cost.
+        // `buckets` is sorted by falling load. For an excess of 10 the order is 10, 9, 8, …, then 11, 12, ….
         let split = self.buckets.partition_point(|item| item.cost > excess);
         let search_order = (split..self.buckets.len()).chain((0..split).rev());
         let mut best: Option<Transfer> = None;
@@ -174,7 +167,7 @@ impl<'a> Assigner<'a> {
         best
     }
 
-    /// Returns the pods that may take a bucket with the load `cost` from the overloaded pod `from`: those that stay
+    /// Returns the pods that may take a bucket (shard) with this `load` from the overloaded pod `from`: those that stay
     /// within their limits, if the move improves the balance by at least `gain_percent` of the mean load.
     fn candidates(&self, from: SlotId, cost: u64, gain_percent: u32) -> MoveCandidates {
         let mut targets = MoveCandidates {
@@ -184,6 +177,7 @@ impl<'a> Assigner<'a> {
         };
         for to in self.slots.all().filter(|to| *to != from) {
             if self.loads.fits(to, cost) && self.is_worth_moving(from, to, cost, gain_percent) {
+                // 1 marks the pod as eligible. The newest build has the lowest rank.
                 targets.eligible.set(to, 1);
                 let build = self.slots.build_rank(to);
                 targets.newest_build = Some(
@@ -196,9 +190,9 @@ impl<'a> Assigner<'a> {
         targets
     }
 
-    /// Returns whether it is worth moving a bucket with the load `cost` from the pod `from` to the pod `to`. It is
-    /// if `to` then has less load than `from` has now, by at least `gain_percent` of the mean load. Each load is
-    /// divided by the pod's weight; the inequality is multiplied out, so that integers suffice.
+    /// Returns whether it is worth moving a bucket (shard) between two pods: `to` must end up with less load than
+    /// `from` has now, by at least `gain_percent` of the mean load. Each load is divided by the pod's weight; the
+    /// inequality is multiplied out, so that integers suffice.
     fn is_worth_moving(&self, from: SlotId, to: SlotId, cost: u64, gain_percent: u32) -> bool {
         let weight = |id| u128::from(self.slots.weight(id));
         let load = |id| u128::from(self.loads.load.get(id));
@@ -219,7 +213,7 @@ impl<'a> Assigner<'a> {
         self.loads.limit.get(id)
     }
 
-    /// Returns each bucket's standby: the pod that would get the bucket if its owner, alone, were gone.
+    /// Returns each bucket's standby: the pod that would get the bucket (shard) if only its owner failed.
     pub(super) fn standbys(&self) -> BTreeMap<Bucket, SlotId> {
         let mut standbys = BTreeMap::new();
         for owner in self.slots.all() {
@@ -243,8 +237,8 @@ impl<'a> Assigner<'a> {
 }
 
 impl MoveCandidates {
-    /// Returns the best move of the bucket `item` away from its overloaded owner. Among the pods that may take the
-    /// bucket, those with the newest build come first, then the order of the consistent-hash ring decides.
+    /// Returns the best move of `bucket` (a shard) away from its overloaded owner. The target is the first pod on the
+    /// consistent-hash ring that is marked as eligible (with a 1) and runs the newest build among the eligible pods.
     fn best_move(&self, slots: &Slots<'_>, index: usize, item: &Item<'_>) -> Option<Transfer> {
         let newest = self.newest_build?;
         let mut choices = slots.choices(item.bucket).enumerate();
@@ -265,8 +259,8 @@ impl LoadTable {
     }
 }
 
-/// Returns the best pod for a bucket without an owner: the preferred one among the pods that have room for it. If
-/// none has, it is the pod that ends up with the least load above its limit.
+/// Returns the best pod for a bucket (shard) without an owner: the preferred one among those with room for it, else the
+/// one that ends up least above its limit. Pods outside `old_zone`, the previous owner's, are preferred.
 fn best_pod(
     slots: &Slots<'_>,
     loads: &LoadTable,
@@ -282,8 +276,8 @@ fn best_pod(
     choices.min_by_key(key).map(|(_, to)| to)
 }
 
-/// Returns the sort key of the pod `to` as a bucket's owner; the smallest is the best. A newer build counts first, then
-/// being outside the previous owner's `zone`, which may fail as a whole, then the pod's rank on the hash ring.
+/// Returns the sort key of a pod as a bucket's owner; the smallest is the best. A newer build counts first, then being
+/// outside the previous owner's `old_zone`, which may fail as a whole, then the pod's rank on the hash ring.
 fn preference(slots: &Slots<'_>, zone: Option<&str>, ring_rank: usize, to: SlotId) -> Preference {
     Preference {
         build: slots.build_rank(to),
@@ -292,8 +286,8 @@ fn preference(slots: &Slots<'_>, zone: Option<&str>, ring_rank: usize, to: SlotI
     }
 }
 
-/// Returns the maximum load of each pod, if the pods share a load of `total` by their weights. `without` is a pod
-/// that gets nothing; `slack` is the load that a pod may always have above its share.
+/// Returns each pod's load limit: the larger of 110 % of its fair share, and its fair share plus `slack`. The fair
+/// shares divide the load `total` by the pods' weights. The pod `without` gets nothing.
 fn load_limits(slots: &Slots<'_>, without: Option<SlotId>, total: u64, slack: u64) -> PerSlot {
     let mut bounds = slots.zeros();
     let pods = || slots.all().filter(|id| Some(*id) != without);

@@ -31,9 +31,7 @@ pub(super) struct Slots<'a> {
     ring: Ring,
 }
 
-/// Upper limit for a pod's weight. The weight is a setting of each core: one with 200 gets twice as much load as
-/// one with 100. Larger weights are lowered to this limit, so that products of weights and loads stay within 128
-/// bits.
+/// Upper limit for a pod's weight, so that products of weights and loads stay within 128 bits.
 const MAX_WEIGHT: u32 = 1_000_000;
 
 impl<'a> Slots<'a> {
@@ -46,6 +44,7 @@ impl<'a> Slots<'a> {
                 .filter(|(_, candidate)| candidate.weight > 0)
         };
         let mut builds: Vec<&str> = eligible().map(|(_, candidate)| &*candidate.build).collect();
+        // `newer` compares two builds like version numbers: the greater one is newer.
         builds.sort_by(|a, b| newer(b, a));
         builds.dedup_by(|a, b| newer(a, b).is_eq());
         let slots: Vec<Slot<'a>> = eligible()
@@ -97,15 +96,14 @@ impl<'a> Slots<'a> {
         self.slots.get(id.0).map_or(0, |slot| slot.weight)
     }
 
-    /// Returns how many of the builds in the fleet are newer than the one that this pod runs.
+    /// Returns how many builds in the fleet are newer than this pod's. An unknown pod ranks last (`usize::MAX`).
     pub(super) fn build_rank(&self, id: SlotId) -> usize {
         self.slots
             .get(id.0)
             .map_or(usize::MAX, |slot| slot.build_rank)
     }
 
-    /// Returns the zone of a pod that may own no buckets, because it is no candidate or has a weight of 0. `None`:
-    /// the zone is unknown.
+    /// Returns the zone of a pod that can't get buckets (shards): it isn't Active, or its weight is 0. `None`: unknown.
     pub(super) fn former_zone(&self, holder: &Holder) -> Option<&'a str> {
         let weightless = || {
             self.candidates
@@ -128,7 +126,7 @@ impl<'a> Slots<'a> {
     }
 }
 
-/// One number for each pod that may own buckets, such as its load. A `SlotId` is the index.
+/// One number for each pod that may own buckets, such as its load.
 #[derive(Clone, Debug)]
 pub(super) struct PerSlot(Vec<u64>);
 
@@ -137,6 +135,7 @@ impl PerSlot {
         self.0.get(id.0).copied().unwrap_or(0)
     }
 
+    /// Sets one pod's value, such as its load. An index out of range is ignored.
     pub(super) fn set(&mut self, id: SlotId, number: u64) {
         if let Some(slot) = self.0.get_mut(id.0) {
             *slot = number;

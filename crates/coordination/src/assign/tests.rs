@@ -26,8 +26,7 @@ fn candidate(zone: &str, weight: u32, build: &str) -> Candidate {
     }
 }
 
-/// Creates the assignment's input for a fleet of `pods` equal pods in three zones. `loads` has the load of each
-/// bucket.
+/// Creates the assignment's input for `pods` equal pods in three zones. `loads` has the load of each bucket.
 fn fleet(pods: usize, loads: BTreeMap<Bucket, u32>) -> Wanted {
     let candidate = |n: usize| candidate(["a", "b", "c"][n % 3], 100, "1");
     Wanted {
@@ -108,8 +107,7 @@ fn ratio(part: u64, whole: u64) -> f64 {
     part as f64 / whole as f64
 }
 
-/// If 300 Ingestors are distributed over 5 pods, the heaviest pod carries at most 1.10 times the mean load (p99 of
-/// 200 trials).
+/// With 300 Ingestors on 5 pods, the heaviest pod carries at most 1.10 times the mean load (p99 of 200 trials).
 #[test]
 fn three_hundred_keys_are_balanced_over_five_pods() {
     let trials: Vec<f64> = (0..200)
@@ -299,8 +297,7 @@ fn standbys_fall_back_to_owner_zone() {
     );
 }
 
-/// In a rolling update of a Deployment, each bucket moves only once: a new pod becomes Ready before an old one
-/// drains and goes.
+/// In a Deployment's rolling update, each bucket moves only once: a new pod is Ready before an old one drains.
 #[test]
 fn a_rolling_update_moves_each_bucket_once() {
     for pods in [1, 3, 5] {
@@ -344,8 +341,7 @@ fn a_rolling_update_moves_each_bucket_once() {
     }
 }
 
-/// In a rolling update of a `StatefulSet`, few buckets move twice, although each old pod drains and goes before it
-/// comes back new.
+/// In a `StatefulSet`'s rolling update, few buckets move twice, although each old pod goes before it comes back new.
 #[test]
 fn without_a_spare_pod_an_update_moves_few_buckets_twice() {
     let mut wanted = fleet(5, keys(11, 1_000));
@@ -444,8 +440,7 @@ fn assignment_is_pinned() {
     );
 }
 
-/// Generates inputs for the assignment of buckets: fleets of any size, with any weights, builds and loads, and with
-/// any present owners, some of which are gone.
+/// Generates fleets of any size, with any weights, builds and loads, and any present owners, some of which are gone.
 fn wanted() -> impl Strategy<Value = Wanted> {
     let candidates = prop::collection::btree_map(
         (0_usize..9).prop_map(core),

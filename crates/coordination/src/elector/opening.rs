@@ -19,8 +19,7 @@ enum Why {
     OwnPod,
     /// The leader's member Lease or the ShardMap shows that the leader is dead, was restarted, or has left.
     Dead,
-    /// The leader Lease names a replica that has never joined the fleet: its pod has no member Lease, or one with a
-    /// lower incarnation. Only a manual edit can cause that.
+    /// The leader Lease names a replica that has never joined the fleet. Only a manual edit can cause that.
     NeverJoined,
     /// The leader Lease has expired: it was unchanged for a whole Lease duration.
     Expired,
@@ -32,8 +31,7 @@ pub(super) struct Vacancy {
     why: Why,
     /// Since when this replica knows that the leader Lease is free.
     since: Moment,
-    /// True if the leader Lease is free before its expiry, for example because the leader is dead. A replica that was
-    /// deposed recently must not take such a Lease at once.
+    /// True if the Lease is free although it hasn't expired. A recently deposed leader must not take it at once.
     pub(super) unexpired: bool,
 }
 
@@ -70,12 +68,13 @@ impl Vacancy {
         Some(Self {
             why,
             since,
+            // In these two cases the Lease is taken early from a leader, which a recently deposed one may not do.
             unexpired: matches!(why, Why::OwnPod | Why::Dead),
         })
     }
 
-    /// Returns when the leader Lease expires if it doesn't change. `None`: the Lease names no leader, or there is
-    /// no contact with the API server.
+    /// Returns when the leader Lease expires if it doesn't change. Only time in unbroken contact with the API server
+    /// counts. `None`: the Lease names no leader, or there is no contact now.
     pub(super) fn expiry(now: Moment, view: &View) -> Option<Moment> {
         let observed = view.leader_lease.as_ref()?;
         let record = observed.record.as_ref()?;
@@ -87,14 +86,14 @@ impl Vacancy {
             .deadline(now, observed.changed_at, view.timing.lease)
     }
 
-    /// Returns when this replica may try to acquire the free leader Lease. Candidates are staggered by rank, so that
-    /// they don't collide. A replica with a prior claim (the last leader, or its chosen successor) needn't wait.
+    /// Returns when this replica may try to acquire the vacant leader Lease. Candidates are staggered by `timing.step`
+    /// for each rank, so that they don't collide; `timing.create` delays the creation of a missing Lease. The last
+    /// leader's own pod and its chosen successor (`heir`) needn't wait.
     pub(super) fn acquire_at(&self, view: &View) -> Moment {
         let timing = &view.timing;
         let record = view.leader_lease.as_ref().and_then(|l| l.record.as_ref());
         let term = record.map_or(0, |record| record.term);
         let stagger = if planted!(view.protocol, TakeByPatch) {
-            // Planted bug for tests: all candidates try at once.
             Duration::ZERO
         } else {
             timing.step * view.election_rank(term)

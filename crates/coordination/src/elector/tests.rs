@@ -30,16 +30,14 @@ fn kill(view: &mut View, n: usize) {
     );
 }
 
-/// Simulates confirmed Lease renewals every 5 s up to second `until`, so that the replica counts as in contact with
-/// the API server.
+/// Keeps the replica in contact with the API server, by confirmed Lease renewals every 5 s up to second `until`.
 fn contact(view: &mut View, until: u64) {
     for at in (0..=until).step_by(5) {
         view.contact.on_renewal(secs(at), secs(at));
     }
 }
 
-/// Runs the elector from `from` to `most`, and returns its first request to the API server with the time of the
-/// request.
+/// Runs the elector from `from` to `most`, and returns its first API request with the time of that request.
 fn takes(elector: &mut Elector, view: &View, from: Moment, most: Moment) -> Option<(Moment, Op)> {
     let mut out = out();
     let mut now = from;

@@ -28,16 +28,14 @@ pub(super) enum Verdict {
     Challenge,
     /// The replica has answered the question whether it lives.
     Answered,
-    /// Declare the replica dead, for this reason. The flag is true only for a deliberate mistake in tests: the
-    /// replica's Lease is then overwritten, whatever version it has.
+    /// Declare the replica dead, for this reason. Only an injected test bug sets the flag, to skip the version check.
     Mark(Why, bool),
 }
 
 /// Question whether a replica lives, which was written into its member Lease and isn't answered yet.
 #[derive(Clone, Debug)]
 struct OpenChallenge {
-    /// `resourceVersion` that the suspect's member Lease got when the challenge was written into it. The suspect
-    /// answers by renewing the Lease, so there is no answer as long as the Lease has this version.
+    /// Version of the suspect's Lease with the challenge in it. As long as the Lease has it, there is no answer.
     version: ResourceVersion,
     /// When this replica learned that the challenge is stored. The suspect's time to answer begins here.
     since: Moment,
@@ -52,14 +50,11 @@ pub(super) struct Suspect {
     /// Since when this replica can't reach the suspect. `None`: no attempt has failed since the last success.
     lost_since: Option<Moment>,
     open_challenge: Option<OpenChallenge>,
-    /// Pause in challenges after the suspect has answered one: the length of the next pause, which doubles up to a
-    /// limit, and the end of the present one. `None`: the suspect never had to answer.
+    /// Pause in challenges after an answered one: the length of the next pause, and the end of the present one.
     cooldown: Option<(Duration, Moment)>,
-    /// True if this replica must read the suspect's member Lease before it does anything else about the suspect. That
-    /// is so if its write to the Lease failed or got no answer, or if somebody else had changed the Lease before.
+    /// True if the suspect's member Lease must be read first, because a write to it failed or got no answer.
     must_read: bool,
-    /// True if this replica has already read the leader's member Lease from the API server, because the watch shows no
-    /// such Lease. A leader without a member Lease is declared dead, but perhaps the watch only lags behind.
+    /// True if a read of the leader's member Lease was requested already, because the watch shows no such Lease.
     lease_was_read: bool,
     backoff: Option<Backoff>,
     /// Since when a majority of the replicas can't reach the suspect. `None`: there is no such majority.
@@ -72,8 +67,7 @@ pub(super) struct Suspect {
 const VOTE_AGE_FACTOR: u32 = 3;
 
 impl Suspect {
-    /// Records whether this replica itself can reach the suspect, another replica that may be dead. Returns the
-    /// previous result. `None`: this is the first one.
+    /// Records whether this replica itself reaches the suspect, a replica that may be dead. Returns the last result.
     pub(super) fn set_own_link(&mut self, link: Link, now: Moment) -> Option<Link> {
         let before = self.own_link.replace((link, now)).map(|(link, _)| link);
         self.lost_since = match link {
@@ -105,8 +99,8 @@ impl Suspect {
         self.backoff = None;
     }
 
-    /// Discards the evidence against the suspect, because its Lease had another version than expected: the suspect
-    /// may have renewed it.
+    /// Discards all evidence that the suspected replica is dead: the votes on its reachability, and any unanswered
+    /// liveness challenge. Its Lease had another version than expected, so the suspect may have renewed it.
     pub(super) fn discard_evidence(&mut self) {
         self.must_read = true;
         self.open_challenge = None;
@@ -115,7 +109,8 @@ impl Suspect {
         self.lost_since = None;
     }
 
-    /// Handles a failed request about the suspect's member Lease: the Lease is read again after a backoff.
+    /// Handles a failed request about the member Lease of a replica that may be dead. The Lease is read again after a
+    /// backoff. Its state is uncertain, so an unanswered liveness challenge in it no longer counts as evidence.
     pub(super) fn on_failure(&mut self, now: Moment, timing: &Timing, rng: &mut Rng) {
         self.must_read = true;
         self.open_challenge = None;
@@ -141,7 +136,8 @@ impl Suspect {
         });
     }
 
-    /// Returns whether `voter` last reached the suspect. `None`: it has no vote, or one older than `max_age`.
+    /// Returns the vote of `voter`: the result of its last attempt to connect to the replica that may be dead. `None`:
+    /// it has no vote, or one older than `max_age`.
     fn latest_vote(
         &self,
         view: &View,
@@ -157,8 +153,9 @@ impl Suspect {
         (now.since(at) <= max_age).then_some(link)
     }
 
-    /// Returns what to do next about `holder`, a replica that may be dead. An expired member Lease is always enough to
-    /// declare it dead (`Mark`). Refused connections or an unanswered challenge count only from `not_before` on.
+    /// Returns what to do next about `peer`, a replica that may be dead. An expired member Lease is always enough to
+    /// declare it dead. From `not_before` on, closed ports are enough too, and so is an unanswered challenge (a note in
+    /// its Lease that it must clear in time). `timing.lease`, `.challenge` and `.vote` are the respective timeouts.
     pub(super) fn verdict(
         &mut self,
         now: Moment,
@@ -224,15 +221,15 @@ impl Suspect {
         }
     }
 
-    /// Returns true, once, if `holder` is the leader and the watch shows no member Lease for it. Such a leader is
-    /// declared dead, but the watch may only lag, so the Lease is first read from the API server.
+    /// Returns true, once, if `peer` is the leader and the watch shows no member Lease for it. The caller then reads
+    /// that Lease from the API server before it declares the leader dead, since the watch may only lag.
     fn must_read_leader_lease(&mut self, view: &View, holder: &Holder) -> bool {
         let is_missing = view.leader_id() == Some(holder) && view.has_not_joined(holder);
         let was_read = std::mem::replace(&mut self.lease_was_read, is_missing);
         is_missing && !was_read
     }
 
-    /// Returns whether the suspect refuses connections from a majority of the voting replicas, this one included.
+    /// Returns whether a majority of voters got "connection refused" from the suspect within the last `timing.vote`.
     fn refuses_majority(&self, now: Moment, view: &View) -> bool {
         may_vote(view)
             && majority_is_refused(view, |voter| {
@@ -240,8 +237,8 @@ impl Suspect {
             })
     }
 
-    /// Returns the next step of a liveness challenge, a note in the suspect's Lease that it must clear by a renewal: to
-    /// write the challenge, to wait for the answer, or to act on the result.
+    /// Returns the next step of a liveness challenge, a note in the suspect's Lease that it must clear by a renewal
+    /// within `timing.challenge`. The `false` in `DeclareDead` keeps the write a compare-and-swap.
     fn challenge_step(&mut self, now: Moment, view: &View, holder: &Holder) -> Verdict {
         let Some(observed) = view.leases.get(&holder.pod) else {
             return Verdict::Nothing;
@@ -298,15 +295,16 @@ impl Suspect {
         Verdict::Challenge
     }
 
-    /// Pauses challenges to the suspect, which has just answered one. The pause doubles each time, up to a limit.
+    /// Pauses liveness challenges (requests to prove that it lives) to a replica that has just answered one. The pause
+    /// starts at `timing.rechallenge`, and doubles each time up to `timing.rechallenge_most`.
     fn clear_suspicion(&mut self, now: Moment, timing: &Timing) {
         let pause = self.cooldown.map_or(timing.rechallenge, |(pause, _)| pause);
         let next = (pause * 2).min(timing.rechallenge_most);
         self.cooldown = Some((next, now.after(pause)));
     }
 
-    /// Updates whether the suspect counts as unreachable: a majority has failed to reach it for `timing.unreachable`.
-    /// Only the leader decides this; `leader_since` is `None` on other replicas.
+    /// Updates whether `peer` counts as unreachable: a majority has failed to reach it for `timing.unreachable` without
+    /// a gap. Only the leader decides this; `leader_since` is `None` on other replicas.
     pub(super) fn update_reach(
         &mut self,
         now: Moment,
@@ -345,9 +343,8 @@ impl Suspect {
         }
     }
 
-    /// Returns whether a majority of the other voting replicas can't reach the suspect `holder`. A vote counts only
-    /// if this replica reaches the voter. There must be two other voters: in a fleet of two, a replica that still
-    /// renews its Lease keeps its buckets.
+    /// Returns whether a majority of the other voters can't reach `holder`. Only voters that this replica reaches
+    /// count. There must be two of them: in a fleet of two, a replica that still renews its Lease keeps its buckets.
     fn is_cut_off(&self, now: Moment, view: &View, holder: &Holder, max_age: Duration) -> bool {
         let Some(map) = &view.map else {
             return false;

@@ -79,9 +79,8 @@ impl Rig {
         drain(&mut self.out);
     }
 
-    /// Makes pod `n` silent from the time `at` on, and checks that this replica then writes a question into the
-    /// pod's member Lease: does the pod still live? The simulated API server confirms the write, and gives the
-    /// Lease the new `resourceVersion` "c".
+    /// Makes pod `n` silent from `at` on, and checks that this replica writes a liveness challenge into its Lease. The
+    /// simulated API server confirms the write with the `resourceVersion` "c".
     fn challenged(&mut self, n: usize, at: Moment) {
         self.link(at, n, Link::Silent);
         let ops = self.step(at, LEADS);
@@ -93,8 +92,7 @@ impl Rig {
     }
 }
 
-/// Returns the `resourceVersion` in the request that declares a replica dead. The API server refuses the request if
-/// the replica's Lease has another version by then. `None`: none of these requests declares a replica dead.
+/// Returns the `resourceVersion` precondition of the request that declares a replica dead, if there is one.
 fn marked(ops: &[Op]) -> Option<&str> {
     ops.iter().find_map(|op| match op {
         Op::Replace {

@@ -19,8 +19,8 @@ pub(super) const fn majority(all: usize) -> usize {
     all / 2 + 1
 }
 
-/// Returns whether a majority of all voters, suspects included, report that a suspect refuses their connections.
-/// `refused` returns whether one voter reports that.
+/// Returns whether a majority of the voters, the Active and Draining replicas, got "connection refused" from a replica
+/// that may be dead. That replica counts as a voter too. `was_refused` looks up one voter's report about it.
 pub(super) fn majority_is_refused(view: &View, refused: impl Fn(&Holder) -> bool) -> bool {
     let Some(map) = &view.map else {
         return false;

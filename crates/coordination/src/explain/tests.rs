@@ -3,8 +3,7 @@ use serde_json::json;
 use super::*;
 use crate::{assign::assign, text::read};
 
-/// Returns a ShardMap with two Active replicas, one that drains and one that is dead. Every bucket but number 5 has
-/// an owner.
+/// Returns a ShardMap with two Active replicas, a draining one and a dead one. Only bucket 5 has no owner.
 fn map() -> ShardMapSpec {
     read(&json!({
         "term": 2, "version": 20, "leader": "core-0#1", "buckets": 1024,

@@ -1,15 +1,12 @@
-//! Recreates a lost `ShardMap`, with a version above every version and epoch that any replica, journal or status
-//! remembers.
+//! Recreates a lost `ShardMap`, above every version and epoch that any replica, journal or status remembers.
 //!
-//! *Guarantee:* the new version, and every epoch in it, is above the highest that any journal,
-//! status, member Lease or peer that answered in time has seen, by more than a fleet writes while it
-//! is being lost.
+//! *Guarantee:* the new version, and every epoch in it, is above the highest that any journal, status, member Lease or
+//! peer that answered in time has seen, by more than a fleet writes while it is being lost.
 //!
-//! *Still possible:* what answers too late remembers more. Then it refuses the new owner, says what
-//! it holds, and the bucket is issued again above that. Two leaders that both make the map again
-//! (one's create arriving when the other's map was deleted in turn) choose the same version with a
-//! probability of 1 in 1,024; what stores effects then takes the first holder and refuses the other,
-//! whose bucket is issued again.
+//! *Still possible:* what answers too late remembers more. Then it refuses the new owner, says what it holds, and the
+//! bucket is issued again above that. Two leaders that both make the map again (one's create arriving when the other's
+//! map was deleted in turn) choose the same version with a probability of 1 in 1,024; what stores effects then takes
+//! the first holder and refuses the other, whose bucket is issued again.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -26,9 +23,8 @@ use super::super::{
 };
 use base::Epoch;
 
-/// Minimum difference between the version of a recreated ShardMap and the highest version of the lost one that
-/// anybody remembers. The new version must also be higher than the last versions before the loss, which perhaps
-/// nobody who is left has seen. A fleet writes only a few versions a second, so this is enough.
+/// Minimum by which the version of a recreated ShardMap exceeds the highest remembered one. It covers the last versions
+/// before the loss, which perhaps no survivor has seen: a fleet writes only a few versions a second.
 const VERSION_LEAP: u64 = 1024;
 
 /// Progress of recreating a lost ShardMap.
@@ -43,7 +39,8 @@ pub(super) struct Recovery {
 }
 
 impl Recovery {
-    /// Begins to recreate the lost ShardMap: asks all replicas, journals and statuses what they remember of it.
+    /// Begins the recovery ("healing") of a lost ShardMap. Asks the other replicas for their copies (`Recall`), and
+    /// journals and statuses for their highest epochs (`Survey`). Answers are awaited for `timing.recall`.
     pub(super) fn begin(now: Moment, view: &View, rng: &mut Rng, out: &mut Out) -> Self {
         let number = rng.next_u64();
         for (peer, _) in view.peers() {
@@ -61,14 +58,14 @@ impl Recovery {
         }
     }
 
-    /// Returns until when the leader waits for other replicas, gateways' journals and Ingestors' statuses to tell
-    /// what they know of the lost ShardMap. `None`: the wait is over.
+    /// Returns until when the leader waits for answers to its query about the lost ShardMap. `None`: the wait is over.
     pub(super) fn waiting_until(&self, now: Moment) -> Option<Moment> {
         (now < self.until).then_some(self.until)
     }
 
     /// Records an answer to the leader's query about the lost ShardMap, keeping the highest version and term and the
-    /// newest copy. Answers to an earlier query are ignored. Journals and statuses answer without a `query_id`.
+    /// newest copy. Answers to an earlier query are ignored, and so are numbers near the maximum (from `REACHABLE` on).
+    /// `query_id` is `None` for an epoch that was found in a gateway's journal or an Ingestor's status.
     pub(super) fn on_recalled(
         &mut self,
         query_id: Option<u64>,
@@ -104,7 +101,7 @@ impl Recovery {
     /// tokens). Its version leaps past all known ones, by a random amount so that two leaders hardly ever collide.
     pub(super) fn draft_map(&self, view: &View, rng: &mut Rng) -> Option<ShardMapSpec> {
         let leader = view.identity.clone()?;
-        // This replica may have seen a newer map itself since it asked.
+        // This replica may have seen a newer map since the query. 0: nobody knows of a map, so versions start anew.
         let highest = self.max_version.max(view.max_known_version());
         let version = if highest == 0 || planted!(view.protocol, VersionRestarts) {
             0

@@ -25,10 +25,9 @@ struct Track {
 pub(super) enum Step {
     /// Nothing changes yet: the bucket's owner still has time to stop work on the bucket.
     Wait,
-    /// The bucket's owner hasn't stopped work on the bucket in time. So it is now warned, after it was only asked.
+    /// The bucket's owner was asked to stop and hasn't done so in time, so it is now warned.
     Escalate(Stage),
-    /// The next version of the ShardMap gives the bucket to its next owner, because the present one has stopped
-    /// work on it or had enough time to do so.
+    /// The next ShardMap gives the bucket to its next owner: the present one has stopped, or had enough time to.
     Commit,
 }
 
@@ -36,15 +35,15 @@ pub(super) enum Step {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Moves {
     tracks: BTreeMap<Bucket, Track>,
-    /// Reports of owners that have stopped work on a bucket before this leader knows that the ShardMap with the
-    /// bucket's move is stored. That happens if the owner's watch shows the ShardMap before the API server's answer
-    /// reaches the leader that wrote it. Each report has its time, the owner, and the version of the ShardMap.
+    /// Reports of owners that stopped before this leader got the confirmation of its write of the move, because their
+    /// watch was faster. Each has its time, the owner, and the version of the ShardMap.
     early_acks: BTreeMap<Bucket, (Moment, Holder, u64)>,
 }
 
 impl Moves {
-    /// Syncs the tracked moves of buckets (shards) with those in the ShardMap. A new move or stage gets a new deadline.
-    /// An owner's report that it has stopped is kept, even if it arrived before the move was known.
+    /// Syncs the tracked moves of buckets (shards) with those in the ShardMap. Each stage of a move (the owner is asked
+    /// to stop, then warned) gets a new deadline. An owner's report that it has stopped is kept, even if it arrived
+    /// before the move was known. A move is identified by its owner and the version that first listed it (`since`).
     pub(super) fn track(&mut self, now: Moment, map: &ShardMapSpec, timing: &Timing) {
         self.tracks
             .retain(|bucket, _| map.moves.contains_key(bucket));
@@ -95,9 +94,9 @@ impl Moves {
         is_new
     }
 
-    /// Records the acknowledgements that owners of moving buckets (shards) write into their member Leases when messages
-    /// don't reach the leader, and returns how many are new. Only those for the ShardMap's present version count, since
-    /// another version may list other moves.
+    /// Records which owners of moving buckets (shards) have stopped, by their member Leases. Returns the number of new
+    /// acknowledgements. An owner whose messages don't arrive writes the ShardMap's version into its Lease
+    /// (`released`). Only the present version counts, since another one may list other moves.
     pub(super) fn read_acks<'a>(
         &mut self,
         now: Moment,
@@ -113,9 +112,8 @@ impl Moves {
         new_acks
     }
 
-    /// Returns until when the leader waits before it gives buckets to their next owners. Some of the present owners
-    /// have stopped work already; if others do so soon, one new version of the ShardMap is enough for all of them.
-    /// `None`: there is no reason to wait.
+    /// Returns the deadline for batching handovers of buckets (shards) into one write of the ShardMap: `max_delay`
+    /// after the first owner acknowledged that it has stopped. `None`: there is no reason to wait.
     pub(super) fn batch_deadline(&self, now: Moment, wait: Duration) -> Option<Moment> {
         let acks = self.tracks.values().filter_map(|track| track.acked_at);
         let until = acks.min()?.after(wait);
@@ -132,7 +130,8 @@ impl Moves {
         track.is_some_and(|track| track.acked_at.is_some())
     }
 
-    /// Returns the next step in the move of a bucket to its next owner.
+    /// Returns the next step in the move of a bucket (shard). Its owner is asked to stop, and warned if it misses that
+    /// deadline. The move is committed once the owner acknowledges, or by force after the warning's deadline.
     pub(super) fn next_step(&self, now: Moment, bucket: Bucket) -> Step {
         let Some(track) = self.tracks.get(&bucket) else {
             return Step::Wait;
@@ -149,8 +148,7 @@ impl Moves {
         }
     }
 
-    /// Returns whether a deadline has passed by which the owner of a moving bucket should have stopped work on it.
-    /// There is one deadline after the owner was asked to stop, and another one after it was warned.
+    /// Returns whether the owner of any moving bucket (shard) has passed a deadline for stopping work on it.
     pub(super) fn is_overdue(&self, now: Moment) -> bool {
         self.tracks.values().any(|track| track.deadline <= now)
     }

@@ -33,7 +33,8 @@ pub(super) struct Plan<'a> {
 }
 
 impl Plan<'_> {
-    /// Returns the next version of the ShardMap, and events to report. `None`: the present version needs no change.
+    /// Returns the next ShardMap, and events to report. `None`: nothing needs to change. Buckets (shards) get a new
+    /// epoch (fencing token) if their owner's writes are refused ("fenced"), or if their entry was edited by hand.
     pub(super) fn next_map(&self, map: &ShardMapSpec) -> (Option<ShardMapSpec>, Vec<Event>) {
         let Some(me) = self.view.identity.clone() else {
             return (None, Vec::new());
@@ -45,7 +46,7 @@ impl Plan<'_> {
             ..map.clone()
         };
         let fenced = self.fenced_buckets(map, &mut events);
-        // The new version is also the epoch (fencing token) of reassigned buckets, so it must exceed stored epochs.
+        // The new version is also the new epoch, so it must exceed the epochs that journals and statuses have stored.
         let stored_epochs = fenced.iter().map(|(_, epoch)| epoch.0);
         let version = stored_epochs.fold(map.version, u64::max) + 1;
         self.update_members(&mut next);
@@ -65,7 +66,7 @@ impl Plan<'_> {
         }
         next.version = version;
         if fit(&mut next).postponed > 0 {
-            // If all changes were postponed for lack of room, there is nothing to write.
+            // `fit` postponed moves to stay within the map's size limit. If nothing else changed, nothing is written.
             next.version = map.version;
             if next == *map {
                 return (None, events);
@@ -84,7 +85,7 @@ impl Plan<'_> {
             if !grant.is_some_and(|grant| fences_out(*epoch, holder, grant)) {
                 continue;
             }
-            // An epoch above this one would use up the version numbers of the whole fleet.
+            // The map's version must exceed this epoch. From `REACHABLE` on, too few numbers would be left for that.
             if epoch.0 >= REACHABLE {
                 events.push(Event::EpochAtMaximum {
                     bucket: *bucket,
@@ -153,6 +154,7 @@ impl Plan<'_> {
             MemberState::Draining
         } else if self.detector.is_unreachable(holder) {
             MemberState::Unreachable
+        // `lives` means "not Down". A member that is Down stays so until its pod rejoins as a new incarnation.
         } else if before.lives() {
             MemberState::Active
         } else {
@@ -171,7 +173,8 @@ impl Plan<'_> {
             && self.view.reaches(holder)
     }
 
-    /// Returns the input for the assignment of buckets to the members of the ShardMap `next`.
+    /// Builds the input for assigning buckets (shards) to the members of `next`, with the leader's measured loads and
+    /// its decision whether rebalancing is allowed.
     fn assign_input(&self, next: &ShardMapSpec) -> Wanted {
         let wanted = self.view.assign_input(next);
         Wanted {
@@ -203,7 +206,8 @@ impl Plan<'_> {
         next.grants.insert(bucket, Grant { owner, epoch });
     }
 
-    /// Advances each move of a bucket (shard) to another pod: completes it, warns a slow owner, or cancels it.
+    /// Advances each move of a bucket (shard) to another pod: completes it, warns an owner that is slow to stop, or
+    /// cancels it. A move that completes without the owner's acknowledgement is reported as forced (`Stage::Fence`).
     fn advance_moves(&self, next: &mut ShardMapSpec, version: u64, events: &mut Vec<Event>) {
         for (bucket, mv) in next.moves.clone() {
             let owner = next.grants.get(&bucket).map(|grant| &grant.owner);
@@ -246,9 +250,8 @@ impl Plan<'_> {
         self.view.identity.as_ref() == Some(holder) || self.view.reaches(holder)
     }
 
-    /// Adds to the ShardMap which buckets are to move to other pods, up to the number that may move at the same
-    /// time (by default a quarter of all). Buckets of pods that are being drained or can't be reached come first,
-    /// then those whose move balances the load.
+    /// Adds moves of buckets (shards) to the ShardMap, up to the limit for simultaneous moves (by default a quarter of
+    /// all buckets). Buckets of draining or unreachable pods come first, then those whose move balances the load.
     fn request_moves(&self, next: &mut ShardMapSpec, layout: &Layout, version: u64) {
         let limit = usize::from(next.buckets)
             * usize::try_from(self.view.timing.moving_permille).unwrap_or(1000)

@@ -58,8 +58,7 @@ impl Rig {
         plan.next_map(&self.map)
     }
 
-    /// Replaces the present ShardMap by the next version that the leader plans. Returns what the leader reports to
-    /// logs and metrics about this version. `None`: the leader plans no change.
+    /// Applies the next ShardMap that the leader plans, and returns the plan's events. `None`: it plans no change.
     fn take(&mut self, now: Moment) -> Option<Vec<Event>> {
         let (next, events) = self.next(now);
         self.map = next?;
@@ -67,8 +66,7 @@ impl Rig {
         Some(events)
     }
 
-    /// Reports all owners of moving buckets as stopped and applies each new ShardMap, until the leader has nothing
-    /// more to write.
+    /// Reports all moving buckets as stopped and applies each new ShardMap, until the leader has nothing to write.
     fn settle(&mut self, now: Moment) {
         for _ in 0..200 {
             self.moves.track(now, &self.map, &self.view.timing);
@@ -102,8 +100,7 @@ impl Rig {
     }
 }
 
-/// Checks the rules between a ShardMap and its next version: the version rises, no bucket's epoch falls, and a
-/// bucket with a new owner has a new epoch.
+/// Checks that the next ShardMap has a higher version, that no epoch falls, and that a new owner has a new epoch.
 fn assert_follows(old: &ShardMapSpec, new: &ShardMapSpec) {
     assert!(new.version > old.version);
     for (bucket, grant) in &new.grants {

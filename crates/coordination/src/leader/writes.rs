@@ -38,7 +38,8 @@ pub(super) fn delete_map(now: Moment, stored: Option<(ResourceVersion, Arc<str>)
     }
 }
 
-/// Deletes the member Leases of replicas that have been dead for `Timing::bury`.
+/// Deletes the member Leases of dead replicas after their retention time (`timing.bury`). The time runs only during
+/// unbroken contact with the API server; without contact there is no deadline.
 pub(super) fn delete_dead_leases(now: Moment, view: &View, out: &mut Out) {
     for (pod, observed) in &view.leases {
         let dead = observed

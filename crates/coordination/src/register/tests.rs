@@ -63,9 +63,8 @@ impl Rig {
         death
     }
 
-    /// Lets the replica write its member Lease, and confirms the write as the API server would, with `version` as
-    /// the new `resourceVersion`. Returns the written content, and the `resourceVersion` that the write replaced.
-    /// `None`: the write has created the Lease.
+    /// Lets the replica write its member Lease, and confirms the write with the `resourceVersion` `version`. Returns
+    /// the written content, and the version that it replaced (`None`: the write created the Lease).
     fn write(&mut self, now: Moment, version: &str) -> (MemberRecord, Option<ResourceVersion>) {
         let (record, at) = written(self.step(now).expect("a write"));
         let done = stored(Record::Member(record.clone()), version);
@@ -76,8 +75,7 @@ impl Rig {
         (record, at)
     }
 
-    /// Creates a test setup in which the replica has joined the fleet as `core-0#1`, the first process of the pod
-    /// `core-0`. The `resourceVersion` of its member Lease is `1`.
+    /// Creates a replica that has joined as `core-0#1`. The `resourceVersion` of its member Lease is `1`.
     fn live() -> Self {
         let mut rig = Self::new();
         assert_eq!(rig.step(secs(1)), Some(Op::Read));

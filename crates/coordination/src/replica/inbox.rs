@@ -14,7 +14,7 @@ use super::{
 use base::{Bucket, Epoch};
 
 impl Replica {
-    /// Records whether this replica can reach the replica `holder`, and passes that on to the failure detector.
+    /// Records whether this replica can reach `peer` (the state `link`), and passes that on to the failure detector.
     pub(super) fn on_link(&mut self, now: Moment, holder: Holder, link: Link) {
         if holder.pod == self.view.me.pod || self.view.liveness(&holder) == Liveness::Dead {
             return;
@@ -22,15 +22,16 @@ impl Replica {
         let before = self.view.links.insert(holder.clone(), link);
         self.view.changes += u64::from(before != Some(link));
         if link == Link::Reached && before != Some(link) && self.view.max_version > 0 {
-            // The peer may have just started, and may become leader on a map restored from a backup. Every message
-            // carries the highest version that its sender has seen, so an empty one (`Hint`) warns the peer.
+            // The peer may have just started, and may become leader on a map restored from a backup. An empty message
+            // (`Hint`) tells it the highest ShardMap version that this replica has seen, as every message does.
             self.out.send(&holder, Body::Hint);
         }
         self.detector
             .on_link(now, &self.view, &holder, link, &mut self.out);
     }
 
-    /// Validates a message from another replica, and routes it to the part of this replica that it concerns.
+    /// Validates a message from another replica, and routes it. A `Hint` carries only the sender's ShardMap version.
+    /// `Recall` is the leader's query about a lost ShardMap, `Remember` the answer, and `number` the query's id.
     pub(super) fn on_message(&mut self, now: Moment, from: &Holder, message: Message) {
         if let Some(why) = self.rejection(from, &message) {
             *self.ignored.entry(why).or_default() += 1;
@@ -40,14 +41,15 @@ impl Replica {
             }
             return;
         }
-        // The sender has seen a newer ShardMap: schedule a read, but only once for each version.
+        // The sender has seen a newer ShardMap: schedule one read, after the watch has had `timing.hint` to show it.
+        // Versions near the maximum (from `HEALABLE` on) are ignored.
         if message.version > self.view.max_version.max(self.view.peer_version)
             && message.version < HEALABLE
         {
             self.view.peer_version = message.version;
             self.read_map_at = Some(now.after(self.view.timing.hint));
         }
-        // Planted bug for tests: the message counts as one from the pod's current incarnation.
+        // With this bug, the message counts as one from the pod's current incarnation.
         let mistaken = planted!(self.view.protocol, OldMessageAccepted)
             .then(|| self.view.current_holder(from))
             .flatten();
@@ -102,6 +104,7 @@ impl Replica {
             return Some(MessageRejection::Incarnation);
         }
         let in_range = |bucket: &Bucket| bucket.0 < me.buckets;
+        // Buckets must exist, and no version or epoch may exceed `MOST` (2^52 − 1). The first three kinds have neither.
         let is_valid = match &message.body {
             Body::Hint | Body::Vote(_) | Body::Recall { .. } => true,
             Body::Released { buckets, version } => {
@@ -123,8 +126,8 @@ impl Replica {
         }
     }
 
-    /// Records, for a report to the leader, that a journal or an Ingestor's status has refused this pod's write for a
-    /// bucket (shard). The replica `holder` has written there with `epoch` (the fencing token), at least this pod's.
+    /// Notes for the leader that this pod's write for a bucket (shard) was refused: `writer` has written to the same
+    /// store with `epoch`, a fencing token no lower than this pod's. `MOST` is the highest valid epoch.
     pub(super) fn on_fenced(&mut self, bucket: Bucket, epoch: Epoch, holder: &Holder) {
         if planted!(self.view.protocol, FencedUntold) || epoch.0 > MOST {
             return;

@@ -33,8 +33,7 @@ fn share(ring: &Ring, name: &str) -> usize {
     all().filter(|b| ring.first(*b) == Some(&pod(name))).count()
 }
 
-/// Every platform and every release computes this order of pods for a bucket. If the order changed, a rolling
-/// update would move every bucket.
+/// Every platform and release computes this order. If it changed, a rolling update would move every bucket.
 #[test]
 fn the_order_is_pinned() {
     let ring = ring([
@@ -107,8 +106,7 @@ fn pods() -> impl Strategy<Value = BTreeMap<String, (u32, String)>> {
     prop::collection::btree_map("[a-z]{1,8}", (1_u32..=1000, "[abc]"), 1..12)
 }
 
-/// If all pods have the same weight, the order in which they are preferred for a bucket is worked out without
-/// logarithms. It is the same order as with logarithms.
+/// With equal weights, the order is computed without logarithms. It is the same as with them.
 #[test]
 fn fast_path_gives_the_same_order() {
     let long = ring([("a", 7, ""), ("b", 7, ""), ("c", 7, ""), ("d", 9, "")]);

@@ -192,9 +192,8 @@ fn pick(map: &ShardMapSpec, n: u64) -> Holder {
     map.holders().nth(at).unwrap().0
 }
 
-/// A ShardMap of 25 replicas stays below 16 KiB while all pods are restarted one after the other, thirty times
-/// over. In this test, each bucket of a restarted pod gets its new owner in another version of the ShardMap. So all
-/// buckets have different epochs, which takes the most space.
+/// A ShardMap of 25 replicas stays below 16 KiB through thirty rolling restarts. Each bucket of a restarted pod is
+/// reassigned in a version of its own, so all epochs differ, which takes the most space.
 #[test]
 fn map_of_25_replicas_stays_below_16_kib() {
     // The longest name that a StatefulSet's pod may have as a host name is 63.
@@ -285,8 +284,7 @@ fn new_moves_wait_where_there_is_no_room() {
     assert!(kept, "what moves keeps its epoch");
 }
 
-/// If there are so many replicas that their list alone fills the ShardMap, buckets still move to other pods, but
-/// one at a time.
+/// If the list of replicas alone fills the ShardMap, buckets still move to other pods, but one at a time.
 #[test]
 fn a_hundred_replicas_still_give_and_take() {
     let mut map = fleet(100, "zen-fabric-core");
@@ -354,8 +352,7 @@ proptest! {
         prop_assert_eq!(read(&stored).map(|map| encode(&map)), Ok(text));
     }
 
-    /// If a ShardMap has too many bytes and is shortened, each bucket keeps its owner, and its epoch stays the same
-    /// or rises.
+    /// If an oversized ShardMap is shrunk, each bucket keeps its owner, and its epoch doesn't fall.
     #[test]
     fn fitting_only_raises_epochs(map in maps()) {
         let mut small = map.clone();

@@ -21,9 +21,8 @@ pub(crate) struct Observed<T> {
     old_versions: VecDeque<ResourceVersion>,
 }
 
-/// Number of earlier versions of a Lease that this replica remembers, to recognize and ignore old content when a
-/// watch lags behind. A watch hardly ever lags behind by more versions. If it does, the old content is believed
-/// until the watch shows the next change, and a write that is based on it fails.
+/// Number of earlier versions of a Lease that are remembered, to ignore a lagging watch. If it lags by more, which is
+/// rare, old content is believed until the next change, and a write that is based on it fails.
 const MAX_OLD_VERSIONS: usize = 8;
 
 impl<T> Observed<T> {
@@ -38,8 +37,7 @@ impl<T> Observed<T> {
         }
     }
 
-    /// Records the state of a Lease, and returns whether it is new. `sent_at` is when this replica requested it;
-    /// `None`: it comes from a watch.
+    /// Records a Lease as requested at `sent_at` (`None`: from a watch), and returns whether its state is new.
     ///
     /// A watch event, or an answer to a request from before the last change, may lag. It is ignored if it has one of
     /// the Lease's earlier versions. Such an answer is also ignored if it says that the Lease doesn't exist.
@@ -76,8 +74,7 @@ impl<T> Observed<T> {
     }
 }
 
-/// State of an object in the API server. An object that doesn't exist is distinguished from one that this replica
-/// hasn't read yet.
+/// State of an object in the API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ObjectState<T> {
     /// This replica has heard nothing of the object yet.
